@@ -102,7 +102,7 @@ def test_make_a_role_and_a_token_with_it(guarded: Guarded) -> None:
     browser.click("button", "New token")
     browser.click("dialog button", "Create")
     shows_error(browser, "name", "")
-    browser.find("#token-roles-fault")
+    browser.find("#token-roles-fault", "needs at least 1 entry")
     assert browser.violations() == []
     browser.fill("#field-name", "deploy")
     browser.click("dialog .check", "team-a")
@@ -129,9 +129,8 @@ def test_make_a_role_and_a_token_with_it(guarded: Guarded) -> None:
     browser.find("td", "token deploy")
     browser.click("a.opens", "team-a")
     browser.click("button", "Delete")
-    browser.click("dialog button", "Delete")
-    browser.find(".toast.bad", "deploy")
-    assert browser.refused(409) == 1
+    browser.find("dialog .pill", "deploy")
+    browser.click("dialog button", "Close")
     until(lambda: guarded.call("GET", "tokens")[0]["used_at"], 120, "the token's use is stored")
     guarded.open("/access")
     browser.shows("from 127.0.0.1")
@@ -164,6 +163,9 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
     assert guarded.buttons() == {"Run now", "Run with options…", "Add a step after this one", "More"}
     browser.click("summary", "More")
     assert browser.text_of(".menu-items").split() == ["Clone"]
+    guarded.open("/jobs/billing?dialog=run")
+    browser.find("#run-why")
+    browser.until("!document.querySelector('#run-env')")  # a runner may only set parameters
     guarded.open("/jobs/backup")
     browser.find("h1", "backup")
     assert guarded.buttons() == {"Add a step after this one", "More"}
@@ -180,6 +182,10 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
     browser.click('button[aria-label="Run backup"]')
     browser.find(".toast.bad", "'run' for job 'backup'")
     assert browser.refused(403) == 1
+    browser.click("[aria-label='Select all on this page']")
+    browser.click(".bulk button", "Delete")
+    browser.shows("Delete 1 job", "team-a-report Left out (not allowed by your roles): backup billing")
+    browser.click("dialog button", "Cancel")
     guarded.open("/access")
     browser.shows("Your roles don’t allow this.")
 

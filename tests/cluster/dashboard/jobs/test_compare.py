@@ -137,14 +137,19 @@ def test_take_and_give_back(sides: TwoSides) -> None:
     assert [job["name"] for job in sides.old.get("/v1/jobs") if job["disabled"]] == ["tick", "tock"]
 
     browser.click("button[aria-label='Cut over yearly']")
-    browser.find("dialog", "This job is not green")
-    browser.click("dialog button", "Cut over anyway")
+    browser.find("dialog", "This job can’t be cut over yet. No live node has its tags")
+    assert browser.text_of("dialog .actions") == "Close"
+    browser.click("dialog button", "Close")
+    sides.call("POST", "jobs/yearly/take", {})
     browser.click(".standings a", "Called off")
     browser.shows("called off: no live node")
 
     sides.call("PATCH", "jobs/yearly", {"tags": {"nobody": None}})
     sides.call("PUT", "jobs/yearly/counterpart", {"scheduler": "cron", "name": "true", "nodes": ["web9"]})
-    sides.call("POST", "jobs/yearly/take", {})
+    browser.click("button[aria-label='Cut over yearly']")
+    browser.find("dialog", "This job is not green")
+    browser.click("dialog button", "Cut over anyway")
+    browser.shows("Cutting over yearly.")
     sides.open("/compare/yearly")
     browser.find(".comparison .notice", "Not done yet: node web9 is not connected")
     browser.click("button", "Call off")

@@ -142,7 +142,7 @@ def test_edit_parents_on_a_phone_and_correct_every_error(dashboard: Dashboard) -
         browser.colours("dark")
         assert browser.violations("color-contrast") == []
         assert browser.script("return document.documentElement.scrollWidth - innerWidth") <= 0
-        browser.click(".error-box button", "parameters.0.name")
+        browser.click(".error-box button", "Parameter 1, Name")
         until(lambda: focused(browser) == "field-parameters-0-name", 60, "clicking an error focuses its field")
         browser.fill("#field-parameters-0-name", "FIRST")
         assert focused(browser) == "field-parameters-0-name", "other errors don't move the focus"
@@ -243,8 +243,8 @@ def test_the_form_and_the_json_editor_stay_in_step(dashboard: Dashboard) -> None
     browser.put(json, '{"name": "both-ways", "schedule": "@manually"}')
     browser.click("button", "Save…")
     browser.click("dialog button", "Save")
-    browser.shows("Not saved.", "executor")
-    browser.click(".error-box button", "executor")
+    browser.shows("Not saved.", "Runs: is missing")
+    browser.click(".error-box button", "Runs")
     until(lambda: focused(browser) == "field-executor", 60, "clicking an error focuses its field")
     browser.put(json, '{"name": "both-ways", "schedule": "@manually", "executor": "shell"}')
     browser.until("!document.querySelector('.error-box')")

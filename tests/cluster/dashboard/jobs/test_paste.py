@@ -101,7 +101,7 @@ def test_pasting_again_changes_no_job(dashboard: Dashboard, empty: Agent) -> Non
     browser.shows("may run '/srv' as the user deploy")
     assert browser.refused(400) == 1
     browser.click(".mode", "One user")
-    browser.click(".deciding .check")
+    browser.click(".mode", "Running")
     browser.click("button", "Create 1 job")
     browser.shows("Created and started 1 job")
     before = empty.get("/v1/jobs/deploy")

@@ -58,9 +58,8 @@ def test_a_job_gets_a_secret_that_nobody_can_read(dashboard: Dashboard) -> None:
     browser.click("dialog button", "Save")
     browser.shows("Of the shop")
     browser.click('button[aria-label="Delete shop-db"]')
-    browser.click("dialog button", "Delete")
-    browser.find(".toast.bad", "shop")
-    assert browser.refused(409) == 1
+    browser.find("dialog .pill", "shop")
+    browser.click("dialog button", "Close")
     server.call("DELETE", "/v1/jobs/shop")
     browser.click('button[aria-label="Delete shop-db"]')
     browser.click("dialog button", "Delete")

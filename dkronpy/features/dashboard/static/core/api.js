@@ -3,12 +3,18 @@ import { refused, token } from './session.js';
 
 const base = new URL('../v1/', document.baseURI);
 
+/** The server's advice names routes and commands, which are of no use in the dashboard. */
+export const withoutCommands = (message) => message
+  .replace(/: (PUT \/v1\/\S+|dkron \w+ set \S+) creates it/g, ': create it first')
+  .replace(/dkron channel set NAME [^:]*? adds a server/, 'a mail channel adds a server')
+  .replace(/: GET \/v1\/\S+ lists them| \(--[\w-]+\)/g, '');
+
 /** An error response; `errors` is a list of {field, message}. */
 export class ApiError extends Error {
   constructor(status, problem) {
-    super(problem.detail || problem.title || `the server answered with ${status}`);
+    super(withoutCommands(problem.detail || problem.title || `the server answered with ${status}`));
     this.status = status;
-    this.errors = problem.errors ?? [];
+    this.errors = (problem.errors ?? []).map((error) => ({ ...error, message: withoutCommands(error.message) }));
     /** The present name of a job that was asked for by a former one. Only the text of the answer has it. */
     this.newName = status === 404 ? /^job '[^']+' was renamed to '([^']+)'/.exec(this.message)?.[1] : undefined;
   }
@@ -44,7 +50,7 @@ async function answerOf(url, options) {
     return await fetch(url, options);
   } catch (error) {
     if (error.name === 'AbortError') throw error;
-    throw new Error(options.method === 'GET' ? UNREACHABLE : `${UNREACHABLE} When it is back, check whether the change was made.`);
+    throw new Error(options.method === 'GET' ? UNREACHABLE : `${UNREACHABLE} When it is back, check whether the change was made.`, { cause: error });
   }
 }
 

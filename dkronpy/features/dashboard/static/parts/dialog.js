@@ -63,7 +63,13 @@ export function Toasts({ inDialog = false }) {
   </div>`;
 }
 
-/** A modal dialog; Escape and its buttons close it. */
+/** Whether a mouse event is on a dialog's backdrop. Its padding is the same element. */
+function isOutside({ target, currentTarget: dialog, clientX: x, clientY: y }) {
+  const { left, right, top, bottom } = dialog.getBoundingClientRect();
+  return target === dialog && (x < left || x > right || y < top || y > bottom);
+}
+
+/** A modal dialog; Escape and its buttons close it. So does a click beside it, until something is entered. */
 export function Dialog({ title, onClose, children }) {
   const element = useRef(null);
   useLayoutEffect(() => {
@@ -76,8 +82,9 @@ export function Dialog({ title, onClose, children }) {
     };
   }, []);
   const closed = (event) => event.target.isConnected && onClose(); // once it is removed, `onClose` would act on the next view
-  return html`<dialog ref=${element} aria-label=${title} onClose=${closed}
-      onClick=${(event) => event.target === element.current && onClose()}>
+  const state = useRef({ pressedOutside: false, entered: false }).current;
+  return html`<dialog ref=${element} aria-label=${title} onClose=${closed} onInput=${({ target }) => (state.entered ||= !target.closest('.finder'))}
+      onMouseDown=${(event) => (state.pressedOutside = isOutside(event))} onClick=${(event) => state.pressedOutside && isOutside(event) && !state.entered && onClose()}>
     <div class="stack"><h2>${title}</h2>${children}</div>
     <${Toasts} inDialog />
   </dialog>`;
@@ -96,26 +103,28 @@ export function OpenedDialog() {
 
 const question = signal(null);
 
-/** Ask for confirmation; resolves to true if the user confirms. `refuse`: the words on the other button. */
-export function confirm(title, text, { action = 'Yes', refuse = 'Cancel', danger = false } = {}) {
+/** Ask for confirmation; resolves to true if the user confirms. Without an `action`, there is nothing to confirm.
+ * `refuse`: the words on the other button; `details`: what is shown below the text. */
+export function confirm(title, text, { action = 'Yes', refuse = 'Cancel', danger = false, details = null } = {}) {
   return new Promise((answer) => {
-    question.value = { title, text, action, refuse, danger, answer };
+    question.value = { title, text, action, refuse, danger, details, answer };
   });
 }
 
 export function Question() {
   if (!question.value) return null;
   const asked = question.value;
-  const { title, text, action, refuse, danger, answer } = asked;
+  const { title, text, action, refuse, danger, details, answer } = asked;
   const end = (yes) => {
     if (question.value === asked) question.value = null;
     answer(yes);
   };
   return html`<${Dialog} title=${title} onClose=${() => end(false)}>
     <p>${text}</p>
+    ${details && html`<div class="stack-small" onClick=${({ target }) => target.closest('a') && end(false)}>${details}</div>`}
     <div class="actions">
-      <button type="button" class="button" autofocus=${danger} onClick=${() => end(false)}>${refuse}</button>
-      <button type="button" class="button ${danger ? 'danger' : 'primary'}" autofocus=${!danger} onClick=${() => end(true)}>${action}</button>
+      <button type="button" class="button" autofocus=${danger || !action} onClick=${() => end(false)}>${refuse}</button>
+      ${action && html`<button type="button" class="button ${danger ? 'danger' : 'primary'}" autofocus=${!danger} onClick=${() => end(true)}>${action}</button>`}
     </div>
   <//>`;
 }

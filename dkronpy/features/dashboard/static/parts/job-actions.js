@@ -1,6 +1,7 @@
 // What can be done with a job by its name, for its row, its page and several jobs at once.
 import { ask, jobPath, post } from '../core/api.js';
 import { ms } from '../core/time.js';
+import { confirmDeletion } from './deleting.js';
 import { attempt, confirm } from './dialog.js';
 import { IN_PROGRESS } from './state.js';
 
@@ -47,6 +48,17 @@ async function endInTurn(name, runs) {
 export function turn({ name, disabled, running, executor }) {
   const rest = !disabled && running && executor !== 'external' ? ` ${AFTER_DISABLING}` : '';
   return attempt(() => setDisabled(name, !disabled), `${name} is ${disabled ? 'enabled' : 'disabled'}.${rest}`);
+}
+
+/** Resolves to true if the job can be deleted, and the user confirms. */
+export function confirmJobDeletion({ name, running, waiting, source, dependent_jobs: dependents }) {
+  const effect = [
+    'You can bring it back with its runs for 7 days.',
+    running > waiting && 'A run in progress continues: to stop it, choose End before you delete the job.',
+    source && `The job comes from ${source} on the servers.`,
+  ];
+  const users = { noun: 'job', names: dependents ?? [], fix: 'What runs after it must be deleted or changed first.' };
+  return confirmDeletion('job', name, effect.filter(Boolean).join(' '), () => users);
 }
 
 export async function endAfterAsking({ name }) {

@@ -3,7 +3,7 @@ import { html, useEffect, useState } from '../lib.js';
 import { show } from '../core/time.js';
 import { zoneOfJob } from '../core/zones.js';
 import { Dialog } from './dialog.js';
-import { previewRerun, requestRerun, showRun } from './run-job.js';
+import { previewRerun, requestRerun, showRun } from './run-requests.js';
 
 /** @typedef {{rerun_of: string, scheduled_time: string, nodes: string[], warnings: string[]}} Plan */
 /** @typedef {{message: string, errors?: {field: string}[]}} Refusal */
@@ -37,7 +37,7 @@ export function RerunDialog({ job, run, stay = false, onClose }) {
     setBusy(true);
     requestRerun(job, run ?? plan?.rerun_of, { nodes, parameters }).then((answer) => {
       onClose();
-      if (!stay) showRun(job, { at: null }, answer);
+      if (!stay) showRun(job, {}, answer);
     }, refuse);
   };
   const names = Object.keys(parameters);

@@ -1,9 +1,9 @@
 // Runs a job and leads to the output.
-import { jobPath, post, postOnce } from '../core/api.js';
+import { jobPath, postOnce } from '../core/api.js';
 import { go } from '../core/router.js';
-import { show } from '../core/time.js';
-import { attempt, openDialog, toast } from './dialog.js';
+import { attempt, openDialog } from './dialog.js';
 import { lazy } from './lazy.js';
+import { previewRerun, requestRerun, rerunPath, showRun } from './run-requests.js';
 
 /** Whether the cluster starts runs of a job. */
 export const startsHere = (job) => job.executor !== 'external' && !job.shadow;
@@ -20,21 +20,9 @@ export function runJob(name, body = {}) {
   });
 }
 
-/** Show a run by the answer to its request, or say when it starts. */
-export function showRun(name, { at }, { run, dependent_jobs: dependents }) {
-  if (at) toast(`${name} will run on ${show(at)}.`);
-  else go(['jobs', name, dependents?.length ? 'chain' : 'runs', run.run_id]);
-}
-
-// ---- Running again, for the time of an earlier run. Without a `run`, that is the job's newest failure.
+// ---- Running again, for the time of an earlier run
 
 export const RerunDialog = lazy(() => import('./rerun-dialog.js'), 'RerunDialog');
-
-const rerunPath = (job, run) => (run ? jobPath(job, 'runs', run, 'rerun') : jobPath(job, 'rerun'));
-
-export const previewRerun = (job, run) => post(rerunPath(job, run), { dry_run: true });
-
-export const requestRerun = (job, run, body = {}) => postOnce(rerunPath(job, run), body);
 
 const requested = new Set(); // so that a double click makes one request
 

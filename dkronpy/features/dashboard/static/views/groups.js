@@ -5,10 +5,13 @@ import { ask, get } from '../core/api.js';
 import { useEvents } from '../core/live.js';
 import { useLoad, useThrottled } from '../core/load.js';
 import { href } from '../core/router.js';
+import { confirmDeletion, jobsWith } from '../parts/deleting.js';
 import { attempt, Dialog } from '../parts/dialog.js';
 import { Icon } from '../parts/icons.js';
 import { Card, Empty, Failure } from '../parts/page.js';
 import { TabbedHeading } from '../parts/tabbed.js';
+import { Field } from './editor/field.js';
+import { put, useDraft, useSaving } from './editor/form.js';
 
 const SHOWN = 8;
 const HEARD = ['execution', 'job', 'group'];
@@ -57,27 +60,29 @@ function Users({ uses, count }) {
 }
 
 function GroupDialog({ group, onClose }) {
-  const [name, setName] = useState(group.name);
-  const [places, setPlaces] = useState(String(group.max));
-  const [description, setDescription] = useState(group.description);
-  const headers = group.tag ? { 'If-Match': group.tag } : { 'If-None-Match': '*' };
-  const submit = async (event) => {
+  const { name, max, description, source } = group;
+  const form = useDraft({ name, max, description }, Boolean(name));
+  const { save } = useSaving(form);
+  const query = source ? { take: 'true' } : {};
+  const submit = (event) => {
     event.preventDefault();
-    const body = { max: Number(places), description };
-    if (await attempt(() => ask('PUT', pathOf(name), { body, headers }), `Saved ${name}.`)) onClose();
+    if (!form.draft.name.trim()) return form.refuse([{ field: 'name', message: 'is missing' }]);
+    if (form.draft.max === undefined) return form.refuse([{ field: 'max', message: 'needs a whole number' }]);
+    return save(() => put('groups', group.defined ? group : null, form.draft, query).then(onClose));
   };
   const forget = async () => {
-    if (await attempt(() => ask('DELETE', pathOf(name), { headers }), `Deleted ${name}.`)) onClose();
+    if (!(await confirmDeletion('group', name, 'No job uses it.', () => jobsWith({ group: name })))) return;
+    if (await attempt(() => ask('DELETE', pathOf(name), { query, headers: { 'If-Match': group.tag } }), `Deleted ${name}.`)) onClose();
   };
-  return html`<${Dialog} title=${group.name ? `Group ${group.name}` : 'New group'} onClose=${onClose}>
-    <form class="stack" onSubmit=${submit}>
-      <div><label for="group-name">Name</label>
-        <input id="group-name" class="input" required disabled=${Boolean(group.name)} value=${name} onInput=${(event) => setName(event.target.value)} /></div>
-      <div><label for="group-places">Limit</label>
-        <input id="group-places" class="input" type="number" min="1" max="100000" required value=${places} aria-describedby="group-help" onInput=${(event) => setPlaces(event.target.value)} />
-        <p id="group-help" class="small muted">How many runs of the group’s jobs may be in progress at once.</p></div>
-      <div><label for="group-description">Description</label>
-        <input id="group-description" class="input" value=${description} onInput=${(event) => setDescription(event.target.value)} /></div>
+  return html`<${Dialog} title=${name ? `Group ${name}` : 'New group'} onClose=${onClose}>
+    <form class="stack" onSubmit=${submit} novalidate>
+      ${form.faults('').map((text) => html`<div key=${text} class="error-box" role="alert">${text}</div>`)}
+      <div class="fields">
+        <${Field} form=${form} field=${{ path: 'name', id: 'group-name', label: 'Name', kind: 'text', wide: true, required: true, onlyNew: true, empty: '' }} />
+        <${Field} form=${form} field=${{ path: 'max', id: 'group-places', label: 'Limit', kind: 'number', wide: true, required: true, help: 'How many runs of the group’s jobs may be in progress at once.' }} />
+        <${Field} form=${form} field=${{ path: 'description', id: 'group-description', label: 'Description', kind: 'text', wide: true, empty: '' }} />
+      </div>
+      ${source && html`<p class="tone-warn">This group comes from ${source} on the servers. Saving detaches it: the directory no longer changes it.</p>`}
       <div class="actions">
         ${group.defined && html`<button type="button" class="button danger" onClick=${forget}>Delete</button>`}
         <button type="button" class="button" onClick=${onClose}>Cancel</button>

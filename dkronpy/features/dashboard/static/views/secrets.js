@@ -6,7 +6,8 @@ import { useLoad, useThrottled } from '../core/load.js';
 import { byPerson } from '../core/person.js';
 import { href } from '../core/router.js';
 import { relative, show } from '../core/time.js';
-import { attempt, confirm, Dialog } from '../parts/dialog.js';
+import { confirmDeletion, namedJobs } from '../parts/deleting.js';
+import { attempt, Dialog } from '../parts/dialog.js';
 import { Icon } from '../parts/icons.js';
 import { Card, Empty, Failure } from '../parts/page.js';
 import { TabbedHeading } from '../parts/tabbed.js';
@@ -22,7 +23,8 @@ export function Secrets() {
   const soon = useThrottled(reload, 1000);
   useEvents(['activity', 'job'], [], (name, { change }) => (name === 'ready' || name === 'activity' || (name === 'job' && change !== 'changed')) && soon());
   const remove = async ({ name }) => {
-    if (!(await confirm('Delete the secret', `Delete ${name}? Its value can’t be brought back.`, { action: 'Delete', danger: true }))) return;
+    const findJobs = async () => namedJobs((await get('secrets')).find((secret) => secret.name === name)?.jobs ?? []);
+    if (!(await confirmDeletion('secret', name, 'Its value can’t be brought back.', findJobs))) return;
     if (await attempt(() => ask('DELETE', `secrets/${encodeURIComponent(name)}`), `${name} was deleted.`)) reload();
   };
   const done = () => {

@@ -5,7 +5,8 @@ import { ask, get } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { go, href } from '../../core/router.js';
-import { attempt, confirm } from '../../parts/dialog.js';
+import { confirmDeletion, jobsWith } from '../../parts/deleting.js';
+import { attempt } from '../../parts/dialog.js';
 import { byDay, eventsOf, inWords } from '../../parts/excluded.js';
 import { Icon } from '../../parts/icons.js';
 import { Card, Empty, Facts, Failure, Heading } from '../../parts/page.js';
@@ -27,7 +28,7 @@ export function Calendar({ name }) {
     else if (event === 'ready' || (event === 'calendar' && of === name) || (event === 'job' && change !== 'changed')) soon();
   });
   const remove = async () => {
-    if (!(await confirm('Delete the calendar', `Delete ${name}? Jobs will run at the times that it excludes.`, { action: 'Delete', danger: true }))) return;
+    if (!(await confirmDeletion('calendar', name, 'Jobs will run at the times that it excludes.', () => jobsWith({ calendar: name })))) return;
     if (await attempt(() => ask('DELETE', path), `${name} was deleted.`)) go(['calendars']);
   };
   const [calendar, next, users] = data ?? [];

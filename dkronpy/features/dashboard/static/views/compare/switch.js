@@ -1,6 +1,7 @@
 // Cuts jobs over from their old schedulers and gives them back, and says how a switch stands.
 import { html, useState } from '../../lib.js';
-import { ask, jobPath, post } from '../../core/api.js';
+import { ask, get, jobPath, post } from '../../core/api.js';
+import { useLoad } from '../../core/load.js';
 import { show } from '../../core/time.js';
 import { counted } from '../../core/words.js';
 import { attempt, Dialog, toast } from '../../parts/dialog.js';
@@ -30,6 +31,17 @@ export function switchOf(comparison) {
     move.waiting && `Not done yet: ${move.waiting}.`,
     move.fires_wait_since && `Its runs have been waiting since ${show(move.fires_wait_since)}.`,
   ].filter(Boolean).join(' ');
+}
+
+/** The causes of a difference for which the server calls a cutover off. */
+const BLOCKERS = ['changed_there', 'cannot_start'];
+
+/** Why the server would call off the cutover of a job that is not green; '' if nothing is known. */
+async function findRefusal({ job: name, difference, summary }, signal) {
+  if (BLOCKERS.includes(difference?.cause)) return summary;
+  const { tags, disabled } = await get(jobPath(name), {}, { signal });
+  const nodes = await get('nodes', Object.fromEntries(Object.entries(tags ?? {}).map(([key, value]) => [`tags[${key}]`, value])), { signal });
+  return disabled || nodes.some(({ status }) => status === 'alive') ? '' : 'No live node has its tags: start one, or change its tags.';
 }
 
 const STOPS = {
@@ -66,17 +78,19 @@ export function SwitchDialog({ wish: { way, names, fits }, comparisons, onMoves,
     onClose();
   };
   const risky = way === CUT_OVER && jobs.find((one) => one.status !== 'green');
+  const { data: blocked, error } = useLoad(async (signal) => (risky ? findRefusal(risky, signal) : ''), [risky?.summary]);
+  const checking = risky && blocked === null && !error;
   return html`<${Dialog} title="${way.word} ${what(jobs.length)}" onClose=${onClose}>
     ${jobs.length === 0 && html`<p role="status">That has changed meanwhile: there is nothing to switch.</p>`}
-    ${risky && html`<p class="notice">This job is not green. ${risky.summary}</p>`}
-    ${jobs.length > 0 && html`<div class="prose">
+    ${risky && html`<p class="notice">${blocked ? `This job can’t be cut over yet. ${blocked}` : `This job is not green. ${risky.summary}`}</p>`}
+    ${jobs.length > 0 && !blocked && html`<div class="prose">
       ${names.size > 1 && html`<p class="switched" tabindex="0">${jobs.map(({ job }) => job).join(', ')}</p><p>For each of them:</p>`}
       <ol>${stepsOf(way, jobs).map((step) => html`<li key=${step}>${step}</li>`)}</ol>
       <p>No run starts twice or is missed; one that is due during the switch may run late. If the old scheduler can’t be changed, the switch is called off.</p>
     </div>`}
     <div class="actions">
-      <button type="button" class="button" autofocus onClick=${onClose}>${sent ? 'Close' : 'Cancel'}</button>
-      <button type="button" class="button ${risky ? 'danger' : 'primary'}" disabled=${jobs.length === 0} onClick=${start}>${way.word}${risky ? ' anyway' : ''}</button>
+      <button type="button" class="button" autofocus onClick=${onClose}>${sent || blocked ? 'Close' : 'Cancel'}</button>
+      ${!blocked && html`<button type="button" class="button ${risky ? 'danger' : 'primary'}" disabled=${jobs.length === 0 || checking} onClick=${start}>${way.word}${risky ? ' anyway' : ''}</button>`}
     </div>
   <//>`;
 }

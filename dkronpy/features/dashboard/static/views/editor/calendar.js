@@ -1,15 +1,14 @@
 // The form for a calendar: its days, public holidays, an iCalendar file, hours, and whether it applies to every job.
-import { html, useState } from '../../lib.js';
+import { html } from '../../lib.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
-import { VIEWER } from '../../core/time.js';
 import { eventsOf, inWords } from '../../parts/excluded.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { readVersion, useMergedSaving } from './conflict/saving.js';
 import { Blackouts } from './exclusions.js';
 import { Faults } from './faults.js';
 import { Completions, Field } from './field.js';
-import { listAt } from './fields.js';
+import { listAt, without } from './fields.js';
 import { Fold } from './fold.js';
 import { put, useDraft, withPreview } from './form.js';
 import { useAnswer } from './preview.js';
@@ -17,8 +16,8 @@ import { Names } from './rows.js';
 
 const SHOWN = 12;
 const EXCLUDING = ['timezone', 'days', 'holidays', 'icalendar', 'blackouts'];
-const BLANK = { name: '', description: '', all_jobs: false, days: [], holidays: [], icalendar: '', blackouts: [] };
-const CALENDAR = { noun: 'calendar', definitionOf: ({ holiday_days: _, ...calendar }) => calendar };
+const BLANK = { name: '', description: '', timezone: '', all_jobs: false, days: [], holidays: [], icalendar: '', blackouts: [] };
+const CALENDAR = { noun: 'calendar', definitionOf: (calendar) => without(calendar, ['holiday_days']) };
 
 const LETTERS = [...'ABCDEFGHIJKLMNOPQRSTUVWXYZ'];
 const countryNames = new Intl.DisplayNames('en', { type: 'region', fallback: 'none' });
@@ -27,8 +26,7 @@ const COUNTRIES = LETTERS.flatMap((first) => LETTERS.map((second) => [first + se
 
 /** `name`: the calendar to edit; without one, a new calendar. */
 export function CalendarEditor({ name }) {
-  const fresh = () => Promise.resolve({ definition: { ...BLANK, timezone: VIEWER } });
-  const { data, error } = useLoad((signal) => (name ? readVersion(CALENDAR, name, signal) : fresh()), [name]);
+  const { data, error } = useLoad((signal) => (name ? readVersion(CALENDAR, name, signal) : Promise.resolve({ definition: BLANK })), [name]);
   const crumbs = html`<a href=${href(['calendars'])}>Calendars</a>${name && html` / <a href=${href(['calendars', name])}>${name}</a>`}`;
   return html`<${Heading} title=${name ? `Edit ${name}` : 'New calendar'} crumbs=${crumbs} />
     ${error && html`<${Failure} error=${error} />`}
@@ -37,10 +35,10 @@ export function CalendarEditor({ name }) {
 
 function Form({ name, opened }) {
   const plain = useDraft(opened.definition, Boolean(name));
-  const preview = useAnswer('calendar/preview', plain.draft, EXCLUDING, { count: SHOWN });
+  const preview = useAnswer('calendar/preview', withPicked(plain.draft), EXCLUDING, { count: SHOWN });
   const form = withPreview(plain, preview);
   const { draft, faults } = form;
-  const { save, dialog } = useMergedSaving(form, CALENDAR, name ? opened : null, (body, version) => put('calendars', version, body).then(() => ['calendars', body.name]));
+  const { save, dialog } = useMergedSaving(form, CALENDAR, name ? opened : null, (body, version) => put('calendars', version, withPicked(body)).then(() => ['calendars', body.name]));
   const submit = (event) => {
     event.preventDefault();
     return save();
@@ -80,22 +78,28 @@ function Next({ preview: { data, error } }) {
   return html`<div role="status"><ul class="stack-small">${data.times.map((time) => html`<li key=${time.start}>${inWords(time)} <span class="muted">${time.summary}</span></li>`)}</ul></div>`;
 }
 
-/** Days are added from a date field, or typed. */
+/** The calendar with the days in the date fields, which count even if nobody has chosen Add. */
+function withPicked({ picked: { first, last } = {}, ...calendar }) {
+  return first ? { ...calendar, days: [...listAt(calendar, 'days'), last && last !== first ? `${first}..${last}` : first] } : calendar;
+}
+
+/** Days are picked in date fields, or typed. */
 function Days({ form }) {
-  const [first, setFirst] = useState('');
-  const [last, setLast] = useState('');
-  const add = () => {
-    form.change('days', [...listAt(form.draft, 'days'), last && last !== first ? `${first}..${last}` : first]);
-    setFirst('');
-    setLast('');
-  };
+  const { first = '', last = '' } = form.draft.picked ?? {};
+  const date = (name, value) => ({
+    class: 'input', type: 'date', max: '9999-12-31', value, 'data-part-of': 'days',
+    onInput: ({ target }) => {
+      form.change(`picked.${name}`, target.value);
+      form.forget('days');
+    },
+  });
   return html`<div class="clicks">
-      <label class="check">From <input class="input" type="date" value=${first} onInput=${(event) => setFirst(event.target.value)} /></label>
-      <label class="check">to <input class="input" type="date" min=${first} value=${last} onInput=${(event) => setLast(event.target.value)} /></label>
-      <button type="button" class="button" disabled=${!first} onClick=${add}>Add</button>
+      <label class="check">From <input ...${date('first', first)} required=${Boolean(last)} data-needs="a whole date in From" /></label>
+      <label class="check">to <input ...${date('last', last)} min=${first} data-needs="a last day that is a whole date, and not before the first" /></label>
+      <button type="button" class="button" disabled=${!first} onClick=${() => form.changeAll(withPicked(form.draft))}>Add</button>
     </div>
     <div class="fields"><${Field} form=${form} field=${{
-      path: 'days', label: 'Excluded days', kind: 'items', rows: 5, wide: true, help: 'One per line: 2026-12-24, 2026-12-24..2027-01-02, or 12-25 for every year.',
+      path: 'days', label: 'Excluded days', kind: 'words', rows: 5, wide: true, help: 'One per line: 2026-12-24, 2026-12-24..2027-01-02, or 12-25 for every year.',
     }} /></div>`;
 }
 

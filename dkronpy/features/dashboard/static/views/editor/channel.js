@@ -4,7 +4,8 @@ import { ask, get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { go, href } from '../../core/router.js';
 import { KINDS } from '../../parts/channel-kinds.js';
-import { attempt, confirm } from '../../parts/dialog.js';
+import { confirmDeletion, jobsWith } from '../../parts/deleting.js';
+import { attempt } from '../../parts/dialog.js';
 import { channelPath, testChannel } from '../../parts/notifications.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { readVersion, useMergedSaving } from './conflict/saving.js';
@@ -12,6 +13,7 @@ import { Escalation } from './escalation.js';
 import { Blackouts, daily } from './exclusions.js';
 import { Faults, leadTo } from './faults.js';
 import { Completions, Field } from './field.js';
+import { without } from './fields.js';
 import { put, useDraft } from './form.js';
 import { Options } from './options.js';
 import { Rows } from './rows.js';
@@ -28,7 +30,7 @@ const TOLD = ['target', 'secrets', 'fault', 'unused', 'updated_at', 'updated_by'
 
 const CHANNEL = {
   noun: 'channel',
-  definitionOf: (channel) => Object.fromEntries(Object.entries(channel).filter(([field]) => !TOLD.includes(field))),
+  definitionOf: (channel) => without(channel, TOLD),
   units: [{
     name: 'where it sends to', kind: (channel) => channel.notifier || channel.type, secret: true,
     paths: ['type', ...Object.values(KINDS).flatMap(({ inputs }) => inputs.map(({ path }) => path.split('.')[0]))],
@@ -54,13 +56,19 @@ function blank(kind, others) {
   return { ...BLANK, ...emptyOf(kind), name: others.length ? '' : 'ops', default: !others.some((one) => one.default), type: kind, secrets: [] };
 }
 
+/** The other channels that escalate to a channel, or else the jobs that name it. */
+async function findUsers(channel) {
+  const names = (await get('channels')).filter(({ escalate }) => escalate?.to.includes(channel)).map(({ name }) => name);
+  return names.length ? { noun: 'channel', names, fix: 'Change the escalation there first.' } : jobsWith({ channel });
+}
+
 function Form({ name, opened, start, chosen, others }) {
   const form = { ...useDraft(CHANNEL.definitionOf(start), Boolean(name)), names: { channels: others } };
   const { draft } = form;
   const kind = draft.type;
   const tests = useRef(false);
-  const { stored, save, dialog } = useMergedSaving(form, CHANNEL, opened, async ({ type: _, ...body }, version) => {
-    await put('channels', version, body);
+  const { stored, save, dialog } = useMergedSaving(form, CHANNEL, opened, async (body, version) => {
+    await put('channels', version, without(body, ['type']));
     if (tests.current) testChannel(body.name); // tells its result on the next page
     return ['notifications'];
   });
@@ -90,7 +98,7 @@ function Form({ name, opened, start, chosen, others }) {
     return save();
   };
   const remove = async () => {
-    if (!(await confirm('Delete the channel', `Delete ${name}? Messages that wait for it are not sent.`, { action: 'Delete', danger: true }))) return;
+    if (!(await confirmDeletion('channel', name, 'Messages that wait for it are not sent.', () => findUsers(name)))) return;
     if (!(await attempt(() => ask('DELETE', channelPath(name), { headers: { 'If-Match': stored.tag } }), `${name} was deleted.`))) return;
     form.release();
     go(['notifications']);
@@ -167,7 +175,7 @@ function Notifier({ form, chosen, notifiers }) {
 
 function Rule({ form, path }) {
   return html`
-    <${Field} form=${form} field=${{ path: `${path}.jobs`, label: 'Jobs', kind: 'items', rows: 2, wide: true, help: 'Names, one per line. * stands for any text.' }} />
+    <${Field} form=${form} field=${{ path: `${path}.jobs`, label: 'Jobs', kind: 'words', rows: 2, wide: true, help: 'Names, one per line. * stands for any text.' }} />
     <${Field} form=${form} field=${{ path: `${path}.tags`, label: 'Node tags', kind: 'pairs', rows: 2, help: 'key=value, one per line.' }} />
     <${Field} form=${form} field=${{ path: `${path}.metadata`, label: 'Metadata', kind: 'pairs', rows: 2, help: 'key=value, one per line.' }} />
     <${Field} form=${form} field=${{ path: `${path}.groups`, label: 'Concurrency groups', kind: 'items', rows: 2, help: 'One per line. The job must be in one of them.' }} />

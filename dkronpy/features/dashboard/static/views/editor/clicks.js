@@ -1,8 +1,11 @@
 // A schedule that is clicked together. It reads and writes the schedule's text.
 import { html, useRef } from '../../lib.js';
+import { FORMATS, Typed } from './typed.js';
 
 const DAYS = { MON: 'Mon', TUE: 'Tue', WED: 'Wed', THU: 'Thu', FRI: 'Fri', SAT: 'Sat', SUN: 'Sun' };
 const NAMES = Object.keys(DAYS);
+/** By their numbers in a crontab, where Sunday is both 0 and 7. */
+const CRON_DAYS = ['SUN', ...NAMES];
 const WEEKDAYS = NAMES.slice(0, 5);
 const OFTEN = {
   minutes: 'every … minutes', hours: 'every … hours', daily: 'every day', weekdays: 'Monday to Friday', days: 'on chosen days', monthly: 'every month',
@@ -37,9 +40,11 @@ const stepOf = (field) => (field === '*' ? 1 : Number(/^\*\/([1-9]\d?)$/.exec(fi
 function daysOf(field) {
   const found = new Set();
   for (const part of field.split(',')) {
-    const [first, last] = part.split('-').map((name) => (/^[0-7]$/.test(name) ? (Number(name) + 6) % 7 : NAMES.indexOf(name)));
-    if (first < 0 || last < first || part.split('-').length > 2) return null;
-    for (let at = first; at <= (last ?? first); at += 1) found.add(NAMES[at]);
+    const ends = part.split('-');
+    const [first, last = first] = ends.map((name) => (/^[0-7]$/.test(name) ? Number(name) : CRON_DAYS.indexOf(name)));
+    const end = first > 0 && ends[1] === 'SUN' ? 7 : last;
+    if (first < 0 || end < first || ends.length > 2) return null;
+    for (const name of CRON_DAYS.slice(first, end + 1)) found.add(name);
   }
   return NAMES.filter((name) => found.has(name));
 }
@@ -53,6 +58,12 @@ function textOf({ often, count, time, days, day }) {
   return `${minute} ${hour} ${on[often]}`;
 }
 
+/** A crontab line with another time of day. The rest stays as it was written. */
+function retimed(line, time) {
+  const fields = line.trim().split(/\s+/);
+  return fields.toSpliced(-5, 2, ...time.split(':').map(Number).toReversed()).join(' ');
+}
+
 /** Keeps the values of the other choices, so that switching back restores them. */
 export function Clicks({ form }) {
   const found = form.draft.hash === 'dsari' ? null : clicksOf(form.draft.schedule);
@@ -61,19 +72,19 @@ export function Clicks({ form }) {
   const now = kept.current;
   const turn = (changes) => form.change('schedule', textOf({ ...now, ...changes }));
   const pick = (name) => (event) => turn({ days: NAMES.filter((one) => (one === name ? event.target.checked : now.days.includes(one))) });
+  const setTime = (time) => (form.draft.schedule.includes('@') ? turn({ time }) : form.change('schedule', retimed(form.draft.schedule, time)));
   const counted = found && ['minutes', 'hours'].includes(found.often);
   return html`<div class="clicks" role="group" aria-label="Choose a schedule">
     <select class="input" aria-label="How often" value=${found?.often ?? ''} onChange=${(event) => turn({ often: event.target.value })}>
       ${!found && html`<option value="" disabled>as written below</option>`}
       ${Object.entries(OFTEN).map(([often, words]) => html`<option key=${often} value=${often}>${words}</option>`)}
     </select>
-    ${counted && html`<input class="input" type="number" min="1" max="9999" aria-label=${found.often === 'minutes' ? 'Minutes' : 'Hours'} value=${now.count}
-      onInput=${(event) => event.target.validity.valid && event.target.value && turn({ count: Number(event.target.value) })} />`}
+    ${counted && html`<${Typed} format=${FORMATS.number} value=${now.count} onValue=${(count) => turn({ count })}
+      shared=${{ required: true, min: 1, max: 9999, 'aria-label': found.often === 'minutes' ? 'Minutes' : 'Hours', 'data-part-of': 'schedule', 'data-needs': `1 to 9999 ${found.often}` }} />`}
     ${found?.often === 'days' && html`<span class="days">${NAMES.map((name) => html`<label key=${name} class="mode"><input type="checkbox"
       checked=${now.days.includes(name)} disabled=${now.days.length === 1 && now.days[0] === name} onChange=${pick(name)} /><span>${DAYS[name]}</span></label>`)}</span>`}
     ${found?.often === 'monthly' && html`<select class="input" aria-label="Day of the month" value=${now.day} onChange=${(event) => turn({ day: event.target.value })}>
       ${Array.from({ length: 31 }, (_, index) => html`<option key=${index} value=${index + 1}>on day ${index + 1}</option>`)}<option value="L">on the last day</option></select>`}
-    ${found && !counted && html`<span>at</span><input class="input" type="time" aria-label="Time" value=${now.time}
-      onInput=${(event) => event.target.value && turn({ time: event.target.value.slice(0, 5) })} />`}
+    ${found && !counted && html`<span class="row">at<${Typed} format=${FORMATS.hour} value=${now.time} onValue=${setTime} shared=${{ 'aria-label': 'Time', 'data-part-of': 'schedule' }} /></span>`}
   </div>`;
 }

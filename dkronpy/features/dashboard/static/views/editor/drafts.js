@@ -12,14 +12,17 @@ export async function freshJob(signal) {
   return script ? { ...job, executor_config: { script } } : job;
 }
 
-/** @param {any} job */
-export const cloneOf = (job) => ({ ...job, name: `${job.name}-copy`, hash_id: job.hash_id === job.name ? '' : job.hash_id });
-
 /** @param {Record<string, unknown>} values @param {string[]} keys */
 const pick = (values, keys) => Object.fromEntries(Object.entries(values).filter(([key]) => keys.includes(key)));
 
-/** Metadata that says where a job came from. A cutover would take a step with it for the old scheduler's job. */
+/** Metadata that says where a job came from. A cutover would take another job with it for the old scheduler's job. */
 const ORIGIN = /^(imported_|recorded_with$|nrpe_command$)/;
+
+/** @param {any} job */
+const ownMetadata = (job) => Object.fromEntries(Object.entries(job.metadata ?? {}).filter(([key]) => !ORIGIN.test(key)));
+
+/** A copy of a job, without what identifies that one. @param {any} job */
+export const cloneOf = (job) => ({ ...job, name: `${job.name}-copy`, displayname: '', metadata: ownMetadata(job), hash_id: job.hash_id === job.name ? '' : job.hash_id });
 
 /** A step that runs after a job. It belongs to the same folder and team, runs in the same place, and notifies the same people. @param {any} parent @param {AbortSignal} signal */
 export async function stepAfter(parent, signal) {
@@ -27,7 +30,7 @@ export async function stepAfter(parent, signal) {
     ...BLANK,
     ...pick(parent, ['owner', 'owner_email', 'timezone', 'notify']),
     name: /^.*[-_]/.exec(parent.name)?.[0] ?? '',
-    metadata: Object.fromEntries(Object.entries(parent.metadata ?? {}).filter(([key]) => !ORIGIN.test(key))),
+    metadata: ownMetadata(parent),
     schedule: '',
     parent_job: parent.name,
     tags: parent.executor === 'external' ? await oneNode(signal) : parent.tags,

@@ -1,6 +1,6 @@
 // The job editor: a form with a preview and JSON beside it, and a diff before saving.
 import { html, signal, useEffect, useRef, useState } from '../../lib.js';
-import { ask, jobPath } from '../../core/api.js';
+import { ask, jobPath, withoutCommands } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { go, href, route } from '../../core/router.js';
 import { Difference, differences } from '../../parts/difference.js';
@@ -41,6 +41,8 @@ const NARROW = matchMedia('(max-width: 960px)');
 const narrow = signal(NARROW.matches);
 NARROW.addEventListener('change', () => (narrow.value = NARROW.matches));
 
+const WRONG_JSON = { field: '', message: 'The JSON has an error. Correct it first, or what you wrote there would be lost.' };
+
 const JOB = {
   noun: 'job',
   definitionOf,
@@ -56,7 +58,7 @@ const JOB = {
 export function Editor({ name, from, after }) {
   const source = name ?? from ?? after;
   const { data, error } = useLoad(async (signal) => {
-    if (!source) return { start: await freshJob(signal) };
+    if (!source) return freshJob(signal).then((start) => ({ start, pasted: hasScript(start) }));
     const opened = await readVersion(JOB, source, signal);
     if (name) return { opened, start: opened.definition };
     return { start: from ? cloneOf(opened.definition) : await stepAfter(opened.definition, signal) };
@@ -80,8 +82,8 @@ function pageOf(name) {
   return chain ? [['jobs', name, 'chain', chain], { step: name }] : [['jobs', name]];
 }
 
-function Form({ name, after, opened = null, start }) {
-  const form = useForm(start, Boolean(name));
+function Form({ name, after, opened = null, start, pasted = false }) {
+  const form = useForm(start, Boolean(name), pasted);
   const { draft, errors } = form;
   const [beside, setBeside] = useState('preview');
   const [asking, setAsking] = useState(false);
@@ -94,16 +96,17 @@ function Form({ name, after, opened = null, start }) {
     const { warnings = [] } = await response.json();
     toast(version ? `${version.record.name} was changed.` : `${body.name} was created.`);
     const unseen = warnings.filter(({ field }) => !form.warnings(field).length);
-    unseen.forEach(({ field, message }) => toast(`${body.name} may not do what you mean. ${field}: ${message}.`, true));
+    unseen.forEach(({ field, message }) => toast(`${body.name} may not do what you mean. ${field}: ${withoutCommands(message)}.`, true));
     form.release();
     if (continues.current) go(['new'], { after: body.name });
     else go(...pageOf(body.name));
   });
   const before = stored?.definition;
   const changes = differences(before ?? {}, draft);
+  const hasWrongJson = () => panel.current.querySelector('textarea[aria-invalid]') !== null;
   const submit = (event) => {
     event.preventDefault();
-    if (panel.current.querySelector('textarea[aria-invalid]')) return form.refuse([{ field: '', message: 'The JSON has an error. Correct it first, or what you wrote there would be lost.' }]);
+    if (hasWrongJson()) return form.refuse([WRONG_JSON]);
     continues.current = event.submitter?.name === 'continue';
     return name ? check(() => setAsking(true)) : save();
   };
@@ -118,8 +121,9 @@ function Form({ name, after, opened = null, start }) {
   }, [beside]);
   useEffect(() => void leadTo(route.value.query.at ?? (after ? 'name' : '')), []); // links lead to a field
   const turn = (other) => {
+    if (other !== 'JSON' && hasWrongJson()) return form.refuse([WRONG_JSON]);
     turned.current = true;
-    setBeside(other);
+    return setBeside(other);
   };
   const tried = trial.asked && html`<${Trial} trial=${trial} onElsewhere=${() => turn('JSON')} />`;
   return html`<form class="editor" onSubmit=${submit} novalidate>

@@ -11,7 +11,7 @@ const BLANK = { name: '', value: '' };
 const textOf = (value) => (typeof value?.secret === 'string' ? `{{secret: ${value.secret}}}` : String(value ?? ''));
 
 /** The variables in an object, a JSON text or `A=1,B=2`, as [{name, value}]; null if it is something else. */
-function variablesOf(env) {
+export function variablesOf(env) {
   if (Array.isArray(env)) return env.every((one) => typeof one?.name === 'string') ? env.map(({ name, value }) => ({ name, value: textOf(value) })) : null;
   if (typeof env === 'object') return Object.entries(env ?? {}).map(([name, value]) => ({ name, value: textOf(value) }));
   const text = String(env ?? '').trim();

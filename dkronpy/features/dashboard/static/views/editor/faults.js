@@ -1,14 +1,25 @@
 // The list of errors after saving failed, each linked to its field.
-import { html, useLayoutEffect, useRef } from '../../lib.js';
+import { html, useLayoutEffect, useRef, useState } from '../../lib.js';
 
 /** Gets the focus after each `attempt`. `onElsewhere` opens the JSON for errors without a field in the form. */
 export function Faults({ errors, attempt, onElsewhere, title = 'Not saved.' }) {
   const box = useRef(null);
   useLayoutEffect(() => box.current.focus(), [attempt]);
+  const [labels, setLabels] = useState({}); // read after the form is drawn, because some errors get their place only then
+  useLayoutEffect(() => setLabels(Object.fromEntries(errors.map(({ field }) => [field, labelOf(field)]))), [errors]);
   const lead = (path) => () => leadTo(path) || onElsewhere();
   return html`<div class="error-box" role="alert" tabindex="-1" ref=${box}>${title}
     <ul>${errors.map(({ field, message }) => html`<li key=${field + message}>${field
-      ? html`<button type="button" class="link" onClick=${lead(field)}>${field}</button> ` : ''}${message}</li>`)}</ul></div>`;
+      ? html`<button type="button" class="link" onClick=${lead(field)}>${labels[field] ?? field}</button>: ` : ''}${message}</li>`)}</ul></div>`;
+}
+
+/** What the form calls the value at a path, such as "Parameter 2, Name". One that is only in the JSON keeps its path. */
+function labelOf(path) {
+  const place = placeOf(path);
+  const around = place?.closest('[role=group], fieldset:not(.entry)');
+  const own = place?.ariaLabel ?? (place?.labels?.[0] ?? place?.parentElement.querySelector(':scope > label'))?.textContent;
+  const label = (['radio', 'checkbox', undefined].includes(place?.type) && (around?.ariaLabel ?? around?.querySelector('legend')?.textContent)) || own;
+  return [place?.closest('.entry.box')?.querySelector('legend').textContent, label?.replace(' (required)', '')].filter(Boolean).join(', ') || path;
 }
 
 /** Focus the element for the value at a path, and unfold what it is in. Returns whether there is one. */

@@ -1,14 +1,14 @@
 // One field of the form: label, input, help and errors.
-import { html, useEffect, useRef, useState } from '../../lib.js';
-import { localTime } from '../../core/time.js';
+import { html } from '../../lib.js';
 import { valueAt } from './fields.js';
 import { ScriptInput } from './script/input.js';
+import { FORMATS, Typed } from './typed.js';
 
 /** The ids of the autocomplete lists, by kind of field. */
 const LISTS = { zone: 'zones', job: 'jobs', calendar: 'calendars', group: 'groups', country: 'countries' };
 /** Kinds with several values in one input, which shows the errors of all of them. */
-const COMPOSED = new Set(['items', 'pairs']);
-const FLAGS = { flag: { on: true, off: false }, 'text-flag': { on: 'true', off: undefined } };
+const COMPOSED = new Set(['items', 'words', 'pairs']);
+const FLAG = { on: true, off: false };
 
 /**
  * `form`: from `useForm`; `field`: as in fields.js, with its `path` from the definition's root; `also`: more
@@ -20,7 +20,9 @@ export function Field({ form, field }) {
   const value = field.shown ?? valueAt(form.draft, field.path);
   const told = field.silent ? [] : form.faults(field.path, COMPOSED.has(field.kind));
   const fault = (told.length ? told : field.also ?? []).join('; ');
-  const warning = fault ? '' : (form.warnings?.(field.path, COMPOSED.has(field.kind)) ?? []).join('; ');
+  const joined = FORMATS[field.kind]?.doubt?.(value);
+  const doubts = joined ? [`“${joined}” counts as one. If you mean several, give each its own line`] : [];
+  const warning = fault ? '' : [...doubts, ...form.warnings?.(field.path, COMPOSED.has(field.kind)) ?? []].join('; ');
   const onValue = field.write ?? ((changed) => form.change(field.path, changed));
   const shared = {
     id, 'data-path': field.path, disabled: form.editing && field.onlyNew, 'aria-invalid': fault ? 'true' : undefined,
@@ -29,7 +31,7 @@ export function Field({ form, field }) {
   const notes = html`${field.help && html`<p id="${id}-help" class="small muted">${field.help}</p>`}
     ${fault && html`<p id="${id}-fault" class="small error" role="alert">${fault}</p>`}
     ${warning && html`<p id="${id}-warning" class="small tone-warn" role="status">${warning}</p>`}`;
-  const flag = field.flag ?? FLAGS[field.kind];
+  const flag = field.kind === 'flag' ? FLAG : field.flag;
   if (flag) {
     return html`<div class="field wide"><label class="check"><input type="checkbox" ...${shared} checked=${(value ?? null) === flag.on}
       onChange=${(event) => onValue(event.target.checked ? flag.on : flag.off)} />${field.label}</label>${notes}</div>`;
@@ -46,6 +48,7 @@ export const fieldId = (path) => `field-${path.replaceAll('.', '-')}`;
 
 /** Only the input, without label and errors. */
 export function Input({ form, field, value, onValue, shared }) {
+  if (field.kind in FORMATS) return html`<${Typed} format=${FORMATS[field.kind]} value=${value} onValue=${onValue} shared=${shared} rows=${field.rows} />`;
   const text = (event) => onValue(event.target.value === '' ? field.empty : event.target.value);
   switch (field.kind) {
     case 'choice': {
@@ -60,20 +63,8 @@ export function Input({ form, field, value, onValue, shared }) {
       return html`<${ScriptInput} value=${value} onValue=${onValue} shared=${shared} focused=${field.focused} />`;
     case 'prose':
       return html`<textarea class="input prose" rows=${field.rows} ...${shared} value=${value ?? ''} onInput=${text}></textarea>`;
-    case 'number':
-      return html`<input class="input" type="number" ...${shared} value=${value ?? ''}
-        onInput=${(event) => onValue(event.target.value === '' ? undefined : Number(event.target.value))} />`;
-    case 'time':
-      return html`<input class="input" type="datetime-local" step="1" ...${shared} value=${localTime(value)}
-        onInput=${(event) => onValue(event.target.value === '' ? undefined : new Date(event.target.value).toISOString())} />`;
-    case 'hour':
-      return html`<input class="input" type="time" ...${shared} value=${value} onInput=${(event) => event.target.value && onValue(event.target.value)} />`;
     case 'secret':
       return html`<input class="input mono" type="password" autocomplete="new-password" ...${shared} value=${value ?? ''} onInput=${text} />`;
-    case 'pairs':
-      return html`<${Typed} as="textarea" value=${value} write=${pairsText} read=${readPairs} onValue=${onValue} shared=${shared} rows=${field.rows} />`;
-    case 'items':
-      return html`<${Typed} as="textarea" value=${value} write=${(items) => (Array.isArray(items) ? items : []).join('\n')} read=${readItems} onValue=${onValue} shared=${shared} rows=${field.rows} />`;
     default: {
       const seek = (event) => {
         text(event);
@@ -83,31 +74,6 @@ export function Input({ form, field, value, onValue, shared }) {
         placeholder=${field.placeholder ?? ''} title=${field.title} list=${LISTS[field.kind]} onInput=${seek} />`;
     }
   }
-}
-
-/** An input whose text is parsed into a value. The text stays as typed while the input has the focus. */
-function Typed({ as, value, write, read, onValue, shared, rows = 3 }) {
-  const element = useRef(null);
-  const [text, setText] = useState(write(value));
-  useEffect(() => {
-    if (document.activeElement !== element.current) setText(write(value));
-  }, [value]);
-  const type = (event) => {
-    setText(event.target.value);
-    onValue(read(event.target.value));
-  };
-  return html`<${as} class="input mono" rows=${rows} spellcheck="false" ...${shared} ref=${element} value=${text} onInput=${type} />`;
-}
-
-const pairsText = (pairs) => Object.entries(pairs ?? {}).map(([key, value]) => `${key}=${value}`).join('\n');
-
-const readItems = (text) => text.split('\n').map((line) => line.trim()).filter(Boolean);
-
-function readPairs(text) {
-  return Object.fromEntries(readItems(text).map((line) => {
-    const equals = line.indexOf('=');
-    return equals < 0 ? [line, ''] : [line.slice(0, equals).trim(), line.slice(equals + 1).trim()];
-  }));
 }
 
 /** The autocomplete lists. */

@@ -1,13 +1,17 @@
 // The fields of the job form. `path` is the place of the value in the definition, and also how the
 // server names the field in errors; `part` names a section with a component of its own. A `quiet` field doesn't open its section.
-import { whereOf } from './where.js';
+import { whereOf } from './node-tags.js';
 
 const shell = (draft) => draft.executor === 'shell';
 const http = (draft) => draft.executor === 'http';
-const here = (draft) => draft.executor !== 'external';
+/** A job that runs elsewhere needs no such section, but what it has there would be saved, so it stays in view. */
+const hereOrWith = (field) => (draft) => draft.executor !== 'external' || Object.keys(draft[field] ?? {}).length > 0;
 
 /** An empty script counts, because somebody is about to write it. A job that has both runs its command. */
 export const hasScript = ({ executor_config: config }) => typeof config?.script === 'string' && !config.command;
+
+/** Whether an executor's option, which is text, is on. */
+export const isTrue = (option) => ['1', 't', 'true'].includes(String(option).toLowerCase());
 
 /** What jobs always can run. The form has fields of its own for it; options.js makes those of other executors. */
 export const EXECUTORS = { shell: 'a command or script', http: 'an HTTP request', external: 'nothing: the job runs elsewhere, and its hosts report it' };
@@ -51,11 +55,11 @@ export const SECTIONS = [
       { path: 'executor_config.timeout', label: 'Timeout', kind: 'text', help: 'Such as 10m.' },
     ],
   },
-  { title: 'Parameters', hint: 'variables that can be set for each run', part: 'parameters', paths: ['parameters'], when: here },
+  { title: 'Parameters', hint: 'variables that can be set for each run', part: 'parameters', paths: ['parameters'], when: hereOrWith('parameters') },
   { title: 'More schedules and limits', hint: 'spread, first and last day, disabled, shadow', part: 'schedules', paths: ['schedules', 'spread', 'starts_at', 'expires_at', 'disabled', 'shadow', 'ephemeral'] },
   { title: 'Exclusions', hint: 'calendars and times when it doesn’t run', part: 'exclusions', paths: ['calendars', 'blackouts'] },
   {
-    title: 'Nodes', hint: 'several tags, waiting for a node', when: here,
+    title: 'Nodes', hint: 'several tags, waiting for a node', when: hereOrWith('tags'),
     fields: [
       { path: 'tags', label: 'Node tags', kind: 'pairs', help: 'key=value, one per line. role=web:2 runs on two matching nodes. role=web runs on all of them.', quiet: (tags) => whereOf(tags) !== null },
       { path: 'wait_for_target', label: 'Wait for a node', kind: 'text', help: 'How long a run waits for a matching node, such as 5m.' },
@@ -63,7 +67,7 @@ export const SECTIONS = [
   },
   {
     title: 'Overlap, retries and catch-up', hint: 'runs may overlap, no retries',
-    when: (draft) => here(draft) || draft.retries > 0 || draft.concurrency_groups?.length > 0, // else errors would have no field
+    when: (draft) => hereOrWith('concurrency_groups')(draft) || draft.retries > 0,
     fields: [
       {
         path: 'concurrency', label: 'If the previous run is still in progress', kind: 'choice', ifEmpty: 'allow',
@@ -84,12 +88,13 @@ export const SECTIONS = [
 ];
 
 /** Fields that the server adds and users can't set. */
-const TOLD = new Set(['id', 'success_count', 'error_count', 'last_success', 'last_error', 'dependent_jobs', 'status', 'check', 'next', 'created_at', 'updated_at', 'running', 'waiting', 'missed_count', 'last_missed', 'usual_seconds', 'source', 'removed_from', 'applied_set', 'pruned', 'flapping', 'silenced', 'taken_by', 'blocked_by', 'outage']);
+const TOLD = ['id', 'success_count', 'error_count', 'last_success', 'last_error', 'dependent_jobs', 'status', 'check', 'next', 'created_at', 'updated_at', 'running', 'waiting', 'missed_count', 'last_missed', 'usual_seconds', 'source', 'removed_from', 'applied_set', 'pruned', 'flapping', 'silenced', 'taken_by', 'blocked_by', 'outage'];
+
+/** Copy a record without some of its fields. */
+export const without = (record, fields) => Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field)));
 
 /** The fields of a job that users can set. */
-export function definitionOf(job) {
-  return Object.fromEntries(Object.entries(job).filter(([field]) => !TOLD.has(field)));
-}
+export const definitionOf = (job) => without(job, TOLD);
 
 /** The defaults of a job. */
 export const BLANK = Object.freeze({

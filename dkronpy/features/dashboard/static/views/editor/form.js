@@ -7,18 +7,19 @@ import { differences } from '../../parts/difference.js';
 import { confirm, toast } from '../../parts/dialog.js';
 import { EXECUTORS, withValue } from './fields.js';
 import { useCommandWarnings, usePreview } from './preview.js';
+import { findUnfinished } from './typed.js';
 
 /**
  * `change(path, value)` and `changeAll(draft)` change the draft. `faults(path, deep)` returns the errors of a value
  * (`deep`: and of its parts) from the last attempt to save. `refuse(errors)` sets the errors of an attempt; `attempt`
  * counts them. A change removes those of its value and those of the whole draft, and so does `forget(path)`.
  * `release()`: the draft is saved, so the view may be left without a question. `editing`: whether the record
- * exists already. `names` are those to complete.
+ * exists already. `pasted`: whether `start` already has input of the user's. `names` are those to complete.
  */
-export function useDraft(start, editing) {
+export function useDraft(start, editing, pasted = false) {
   const [draft, setDraft] = useState(start);
   const [{ errors, attempt }, setRefused] = useState({ errors: [], attempt: 0 });
-  const release = useUnsaved(JSON.stringify(draft) !== JSON.stringify(start));
+  const release = useUnsaved(pasted || JSON.stringify(draft) !== JSON.stringify(start));
   const drop = (isSolved) => setRefused((old) => {
     const others = old.errors.filter(({ field }) => field && !isSolved(field));
     return others.length < old.errors.length ? { ...old, errors: others } : old;
@@ -44,8 +45,8 @@ export function useDraft(start, editing) {
  * `seek(text)` searches for jobs, and `names` has the results. `executors` are those that are known, null until they are
  * loaded, and `executor` is the job's own, unless the form has fields of its own for it.
  */
-export function useForm(start, editing) {
-  const form = useDraft(start, editing);
+export function useForm(start, editing, pasted) {
+  const form = useDraft(start, editing, pasted);
   const [sought, seek] = useState(start.parent_job ?? '');
   const preview = usePreview(form.draft);
   const executors = useLoad((signal) => get('executors', {}, { signal }), []).data;
@@ -77,11 +78,13 @@ function useNames(sought) {
 
 /**
  * {busy, save}. `save(write)` runs `write()`, which stores the record and may resolve to the path of the view to show then.
- * If that fails, the form shows why. If it resolves to false, nothing was stored and the form stays.
+ * If an input is unfinished or that fails, the form shows why. If it resolves to false, nothing was stored and the form stays.
  */
 export function useSaving(form) {
   const [busy, setBusy] = useState(false);
   const save = async (write) => {
+    const unfinished = findUnfinished();
+    if (unfinished.length) return form.refuse(unfinished);
     setBusy(true);
     try {
       const path = await write();
@@ -101,9 +104,9 @@ export function useSaving(form) {
  * Write a record by its name. `kinds`: the route of the records, such as channels. `version` is null for a new record, which may not replace
  * another. If it has a `tag`, the record must still have that.
  */
-export async function put(kinds, version, { name, ...body }) {
+export async function put(kinds, version, { name, ...body }, query = {}) {
   const headers = version ? version.tag && { 'If-Match': version.tag } : { 'If-None-Match': '*' };
-  const response = await ask('PUT', `${kinds}/${encodeURIComponent(name || ' ')}`, { body, headers }).catch((error) => {
+  const response = await ask('PUT', `${kinds}/${encodeURIComponent(name || ' ')}`, { body, headers, query }).catch((error) => {
     const taken = !version && [409, 412].includes(error.status); // 409: a built-in role has the name
     if (taken) error.errors = [{ field: 'name', message: `is in use: choose another name, or edit that ${kinds.slice(0, -1)}` }];
     throw error;

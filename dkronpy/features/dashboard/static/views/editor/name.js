@@ -23,6 +23,6 @@ export function Name({ form }) {
   const made = !own && draft.name !== typed.trim();
   return html`<div class="fields"><${Field} form=${form} field=${{
     path: 'name', label: 'Name', kind: 'text', wide: true, onlyNew: true, required: true, shown: own ? draft.name : typed, write,
-    help: made ? `Its name will be ${draft.name}, and this its title.` : '',
+    help: made ? `Its name will be ${draft.name}${draft.displayname === typed.trim() ? ', and this its title' : ''}.` : '',
   }} /></div>`;
 }

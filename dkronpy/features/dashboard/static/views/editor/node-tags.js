@@ -1,6 +1,17 @@
 // The tags that choose a job's nodes. The first page needs them too, and must not load the form for that.
 import { get } from '../../core/api.js';
 
+/** {mode, and the tag as KEY=VALUE} for a job's tags; null if they say more than can be chosen in the form. @param {Record<string, string> | null} tags */
+export function whereOf(tags) {
+  const entries = Object.entries(tags ?? {});
+  if (!entries.length) return { mode: 'all' };
+  const [[key, text]] = entries;
+  const [, value, count] = /^(.*?)(?::(\d+))?$/s.exec(String(text)) ?? [];
+  if (entries.length > 1 || (count && count !== '1')) return null;
+  if (key === 'node') return { mode: 'node', tag: `node=${value}` };
+  return { mode: count ? 'one' : 'each', tag: `${key}=${value}` };
+}
+
 /** @param {{mode: string, tag: string}} where */
 export function tagsOf({ mode, tag }) {
   if (mode === 'all') return {};

@@ -59,7 +59,7 @@ export function Notify({ form }) {
       }} />
       <${Field} form=${form} field=${{ path: 'expected', label: 'Expected duration', kind: 'text', help: 'Longer runs are reported, such as 30m. 0s: when they take far longer than usual.' }} />
     </div>
-    ${mode !== 'nobody' && html`<${Escalation} form=${form} path="notify.escalate" escalate=${notify.escalate} write=${(escalate) => change({ escalate })} />`}
+    ${(mode !== 'nobody' || notify.escalate) && html`<${Escalation} form=${form} path="notify.escalate" escalate=${notify.escalate} write=${(escalate) => change({ escalate })} />`}
     <${InWords} draft=${draft} />`;
 }
 

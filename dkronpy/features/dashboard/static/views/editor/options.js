@@ -2,11 +2,10 @@
 import { html } from '../../lib.js';
 import { Environment } from './environment.js';
 import { Field } from './field.js';
-import { valueAt } from './fields.js';
+import { isTrue, valueAt } from './fields.js';
 import { Fold } from './fold.js';
 import { Secret } from './secret.js';
 
-const TRUE = new Set(['1', 't', 'true']);
 const HIDDEN = '{{secret: (hidden)}}';
 const EXAMPLES = { duration: 'Such as 10m.', size: 'Such as 512MB.', list: 'One per line.' };
 
@@ -36,7 +35,7 @@ function inputOf({ type, choices, required, default: usual }, text, write) {
   }
   switch (type) {
     case 'boolean':
-      return { flag: { on: 'true', off: usual === 'true' ? 'false' : undefined }, shown: String(TRUE.has((text || usual).toLowerCase())) };
+      return { flag: { on: 'true', off: usual === 'true' ? 'false' : undefined }, shown: String(isTrue(text || usual)) };
     case 'list':
       return { kind: 'items', rows: 2, shown: itemsOf(text), write: (items) => write(items.length ? JSON.stringify(items) : undefined) };
     case 'text':

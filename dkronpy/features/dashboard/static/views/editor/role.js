@@ -1,14 +1,16 @@
 // The form for a role. Built-in roles are only shown.
-import { html } from '../../lib.js';
-import { ask } from '../../core/api.js';
+import { html, useRef } from '../../lib.js';
+import { ask, get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { go, href } from '../../core/router.js';
-import { attempt, confirm } from '../../parts/dialog.js';
+import { confirmDeletion } from '../../parts/deleting.js';
+import { attempt } from '../../parts/dialog.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { inWords } from '../../parts/roles.js';
 import { readVersion, useMergedSaving } from './conflict/saving.js';
 import { Faults } from './faults.js';
 import { Field } from './field.js';
+import { without } from './fields.js';
 import { put, useDraft } from './form.js';
 
 const LEVELS = {
@@ -18,11 +20,17 @@ const LEVELS = {
   admin: ['Administrator', 'Also manages the cluster, roles and tokens, if the role is for all jobs.'],
 };
 const BLANK = { name: '', description: '', level: 'viewer', jobs: [], owners: [], metadata: {}, output: null, executors: [], users: [], tags: {}, channels: [], concurrency_groups: [], groups: [] };
-const ROLE = { noun: 'role', definitionOf: ({ built_in: _, updated_at: __, updated_by: ___, ...role }) => role };
+const ROLE = { noun: 'role', definitionOf: (role) => without(role, ['built_in', 'updated_at', 'updated_by']) };
 const PATTERNS = 'One per line. * stands for any text.';
 const OWN_OR_SHARED = 'Empty: those of its team, and those of no team.';
 
 const pathOf = (name) => `roles/${encodeURIComponent(name)}`;
+const writes = (level) => level === 'editor' || level === 'admin';
+
+async function findTokens(role) {
+  const names = (await get('tokens')).filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
+  return { noun: 'token', names, fix: 'A role can only go after its tokens are revoked.' };
+}
 
 /** `name`: the role to edit; without one, a new role. */
 export function RoleEditor({ name }) {
@@ -40,8 +48,16 @@ function Form({ name, opened }) {
     event.preventDefault();
     return save();
   };
+  // A level takes along only what the form shows for it. The limits come back with a level that writes.
+  const kept = useRef({});
+  const turn = (level) => {
+    const { users, executors, output } = draft;
+    if (writes(draft.level)) kept.current = { users, executors };
+    const limits = !writes(level) ? { users: [], executors: [] } : kept.current;
+    form.changeAll({ ...draft, ...limits, level, output: output === (level === 'viewer') ? output : null });
+  };
   const remove = async () => {
-    if (!(await confirm('Delete the role', `Delete ${name}? Who has it loses what it allows.`, { action: 'Delete', danger: true }))) return;
+    if (!(await confirmDeletion('role', name, 'Who has it loses what it allows.', () => findTokens(name)))) return;
     if (!(await attempt(() => ask('DELETE', pathOf(name), { headers: { 'If-Match': stored.tag } }), `${name} was deleted.`))) return;
     form.release();
     go(['access', 'roles']);
@@ -56,7 +72,7 @@ function Form({ name, opened }) {
       <${Card} title="What it allows">
         <fieldset class="modes"><legend class="unseen">What it allows</legend>
           ${Object.entries(LEVELS).map(([level, [title]]) => html`<label key=${level} class="mode"><input type="radio" name="level" value=${level} data-path=${draft.level === level ? 'level' : undefined}
-            checked=${draft.level === level} onChange=${() => form.change('level', level)} /><span>${title}</span></label>`)}</fieldset>
+            checked=${draft.level === level} onChange=${() => turn(level)} /><span>${title}</span></label>`)}</fieldset>
         <p class="muted">${LEVELS[draft.level]?.[1]}</p>
         <div class="fields"><${Field} form=${form} field=${draft.level === 'viewer'
           ? { path: 'output', label: 'Also shows the output of runs', flag: { on: true, off: null } }
@@ -64,21 +80,21 @@ function Form({ name, opened }) {
       <//>
       <${Card} title="For which jobs" aside="all, unless you fill in something">
         <div class="fields">
-          <${Field} form=${form} field=${{ path: 'jobs', label: 'Names', kind: 'items', rows: 2, wide: true, help: `Such as team-a-*. ${PATTERNS} Secrets, channels and concurrency groups with these names belong to the role’s team.` }} />
+          <${Field} form=${form} field=${{ path: 'jobs', label: 'Names', kind: 'words', rows: 2, wide: true, help: `Such as team-a-*. ${PATTERNS} Secrets, channels and concurrency groups with these names belong to the role’s team.` }} />
           <${Field} form=${form} field=${{ path: 'owners', label: 'Owners', kind: 'items', rows: 2, wide: true, help: `The job must have one of them. ${PATTERNS}` }} />
           <${Field} form=${form} field=${{ path: 'metadata', label: 'Metadata', kind: 'pairs', rows: 2, help: 'key=value, one per line. The job must have all of them.' }} />
         </div>
       <//>
-      ${(draft.level === 'editor' || draft.level === 'admin') && html`<${Card} title="Limits on jobs that it writes" aside="a role for some jobs must name its users">
+      ${(writes(draft.level) || (draft.level === opened.definition.level && opened.definition.users.length + opened.definition.executors.length > 0)) && html`<${Card} title="Limits on jobs that it writes" aside="a role for some jobs must name its users">
         <div class="fields">
           <${Field} form=${form} field=${{ path: 'users', label: 'Users', kind: 'items', rows: 2, help: `As whom the jobs may run. * alone allows everybody, including root. ${PATTERNS}` }} />
-          <${Field} form=${form} field=${{ path: 'executors', label: 'Executors', kind: 'items', rows: 2, help: 'What the jobs may use, such as shell, http, docker or external. One per line.' }} />
+          <${Field} form=${form} field=${{ path: 'executors', label: 'Executors', kind: 'words', rows: 2, help: 'What the jobs may use, such as shell, http, docker or external. One per line.' }} />
         </div>
       <//>`}
       <${Card} title="What its jobs may use" aside="a role for some jobs shows nothing else">
         <div class="fields">
           <${Field} form=${form} field=${{ path: 'tags', label: 'Node tags', kind: 'pairs', rows: 2, help: 'key=value, one per line. The jobs must have these tags, so they only run on such nodes.' }} />
-          <${Field} form=${form} field=${{ path: 'channels', label: 'Channels', kind: 'items', rows: 2, help: `${OWN_OR_SHARED} ${PATTERNS}` }} />
+          <${Field} form=${form} field=${{ path: 'channels', label: 'Channels', kind: 'words', rows: 2, help: `${OWN_OR_SHARED} ${PATTERNS}` }} />
           <${Field} form=${form} field=${{ path: 'concurrency_groups', label: 'Concurrency groups', kind: 'items', rows: 2, help: `${OWN_OR_SHARED} ${PATTERNS}` }} />
         </div>
       <//>

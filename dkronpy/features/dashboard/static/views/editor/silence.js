@@ -10,9 +10,9 @@ import { Completions, Field } from './field.js';
 import { useDraft, useSaving } from './form.js';
 
 const CONDITIONS = [
-  { path: 'jobs', label: 'Jobs', help: 'Such as backup-*. A single * is all jobs.', wide: true },
+  { path: 'jobs', label: 'Jobs', kind: 'words', help: 'Such as backup-*. A single * is all jobs.', wide: true },
   { path: 'nodes', label: 'Nodes', help: 'Their alarms, and runs that failed only there.' },
-  { path: 'channels', label: 'Channels', help: 'Others are still told.' },
+  { path: 'channels', label: 'Channels', kind: 'words', help: 'Others are still told.' },
 ];
 
 /** `recurs`: whether it is a maintenance window. */
@@ -35,7 +35,7 @@ export function SilenceEditor({ recurs }) {
         ${form.errors.length > 0 && html`<${Faults} errors=${form.errors} attempt=${form.attempt} onElsewhere=${() => undefined} />`}
         <${Card} title="What">
           <p class="small muted">Write one name per line; * stands for any text. If you fill in several fields, all of them must hold. Runs and checks go on.</p>
-          <div class="fields">${CONDITIONS.map((field) => html`<${Field} key=${field.path} form=${form} field=${{ ...field, kind: 'items', rows: 2 }} />`)}</div>
+          <div class="fields">${CONDITIONS.map((field) => html`<${Field} key=${field.path} form=${form} field=${{ kind: 'items', rows: 2, ...field }} />`)}</div>
         <//>
         <${Card} title="When">${recurs
           ? html`<${Blackouts} form=${form} path="windows" one="Window" blank=${night} help="What is still broken at the end of a window is told then." />`

@@ -3,24 +3,13 @@ import { html } from '../../lib.js';
 import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { allowing } from '../../parts/node.js';
-import { isReady, tagged, tagsOf } from './node-tags.js';
+import { isReady, tagged, tagsOf, whereOf } from './node-tags.js';
 import { useSettled } from './preview.js';
 
 const MODES = { one: 'On one of…', node: 'On this node…', each: 'On each of…', all: 'On all nodes' };
 
 /** Tags that say something about a node, not what it is for. */
 const TOLD = new Set(['node', 'server', 'version', 'rpc_addr', 'port', 'http_addr', 'http_scheme', 'dkron_version', 'dkron_rpc_addr', 'dkron_executors', 'dkron_store', 'dkron_timezone']);
-
-/** {mode, and the tag as KEY=VALUE} for a job's tags; null if they say more than can be chosen here. */
-export function whereOf(tags) {
-  const entries = Object.entries(tags ?? {});
-  if (!entries.length) return { mode: 'all' };
-  const [[key, text]] = entries;
-  const [, value, count] = /^(.*?)(?::(\d+))?$/s.exec(String(text));
-  if (entries.length > 1 || (count && count !== '1')) return null;
-  if (key === 'node') return { mode: 'node', tag: `node=${value}` };
-  return { mode: count ? 'one' : 'each', tag: `${key}=${value}` };
-}
 
 /** `hint` helps to choose a single node. */
 export function Where({ form, hint = '' }) {

@@ -6,9 +6,9 @@ import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { go, href, replace, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
-import { attempt, confirm, toast } from '../../parts/dialog.js';
+import { attempt, toast } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
-import { endAfterAsking, turn, undelete } from '../../parts/job-actions.js';
+import { confirmJobDeletion, endAfterAsking, turn, undelete } from '../../parts/job-actions.js';
 import { withLastResult } from '../../parts/jobs-table.js';
 import { lazy } from '../../parts/lazy.js';
 import { Menu } from '../../parts/menu.js';
@@ -116,8 +116,7 @@ function Actions({ job, allows, changed }) {
   const runnable = startsHere(job) && allows('run');
   const needy = job.parameters.some((parameter) => parameter.default === null);
   const remove = async () => {
-    const text = `Delete ${job.name}? You can bring it back with its runs for 7 days.${job.running > job.waiting ? ' A run in progress continues: to stop it, choose End before you delete the job.' : ''}${job.source ? ` The job comes from ${job.source} on the servers.` : ''}`;
-    if (!(await confirm('Delete the job', text, { action: 'Delete', danger: true }))) return;
+    if (!(await confirmJobDeletion(job))) return;
     if (!(await attempt(() => ask('DELETE', path, { query: job.source ? { take: 'true' } : {} })))) return;
     toast(`${job.name} was deleted.`, false, '', () => attempt(() => undelete(job.name), `${job.name} is back.`));
     go(['jobs']);

@@ -1,13 +1,15 @@
 // The dialog that runs a job, now or later, with parameters, an environment and a reason.
 import { html, useState } from '../../lib.js';
+import { may, useAccess } from '../../core/access.js';
 import { jobPath, postOnce } from '../../core/api.js';
 import { TYPES } from '../../core/parameters.js';
 import { relative, show } from '../../core/time.js';
 import { Dialog } from '../../parts/dialog.js';
-import { showRun } from '../../parts/run-job.js';
+import { showRun } from '../../parts/run-requests.js';
 
 /** `onDone` is called once the server has accepted the request. */
 export function RunDialog({ job, onClose, onDone }) {
+  const mayEdit = (useAccess(job.name) ?? may)('edit'); // other variables than its parameters could run any code
   const [text, setText] = useState('');
   const [at, setAt] = useState('');
   const [why, setWhy] = useState('');
@@ -28,7 +30,9 @@ export function RunDialog({ job, onClose, onDone }) {
     for (const line of text.split('\n').map((one) => one.trim()).filter(Boolean)) {
       const equals = line.indexOf('=');
       if (equals < 1) return setErrors([{ field: 'env', message: `${line}: write NAME=value` }]);
-      env[line.slice(0, equals)] = line.slice(equals + 1);
+      const name = line.slice(0, equals);
+      if (Object.hasOwn(env, name)) return setErrors([{ field: 'env', message: `has “${name}” twice: remove one of them` }]);
+      env[name] = line.slice(equals + 1);
     }
     const asked = {};
     if (Object.keys(env).length) asked.env = env;
@@ -52,8 +56,8 @@ export function RunDialog({ job, onClose, onDone }) {
         faults=${said(`parameters.${parameter.name}`, `env.${parameter.name}`)} onValue=${(value) => setGiven((old) => changed(old, parameter.name, value))} />`)}
       <${Line} id="run-at" label="When" help=${at ? `Runs on ${show(new Date(at).getTime())}, ${relative(new Date(at).getTime())}.` : 'Runs now. Enter a time in your time zone to run it later.'} faults=${said('at')}>
         ${(shared) => html`<input ...${shared} type="datetime-local" step="1" value=${at} onInput=${(event) => setAt(event.target.value)} />`}<//>
-      <${Line} id="run-env" label=${job.parameters.length ? 'More environment variables' : 'Environment variables'} faults=${said('env').filter(({ field }) => !named.includes(field))}>
-        ${(shared) => html`<textarea ...${shared} rows="3" placeholder="NAME=value, one per line" value=${text} onInput=${(event) => setText(event.target.value)}></textarea>`}<//>
+      ${mayEdit && html`<${Line} id="run-env" label=${job.parameters.length ? 'More environment variables' : 'Environment variables'} faults=${said('env').filter(({ field }) => !named.includes(field))}>
+        ${(shared) => html`<textarea ...${shared} rows="3" placeholder="NAME=value, one per line" value=${text} onInput=${(event) => setText(event.target.value)}></textarea>`}<//>`}
       <${Line} id="run-why" label="Why">
         ${(shared) => html`<input ...${shared} value=${why} onInput=${(event) => setWhy(event.target.value)} />`}<//>
       <div class="actions">
@@ -76,8 +80,7 @@ function Line({ id, label, help, faults = [], children }) {
 
 /** Values with one of them changed; '' takes it away. */
 function changed(values, name, value) {
-  const { [name]: _, ...others } = values;
-  return value === '' ? others : { ...others, [name]: value };
+  return Object.fromEntries(Object.entries({ ...values, [name]: value }).filter(([, one]) => one !== ''));
 }
 
 /** One of the job's parameters; without a value it has its default, and one that has none is needed. */

@@ -2,60 +2,119 @@
 import { html } from '../../lib.js';
 import { may } from '../../core/access.js';
 import { ask, get, jobPath, postOnce } from '../../core/api.js';
+import { counted } from '../../core/words.js';
+import { NameList } from '../../parts/deleting.js';
 import { attempt, confirm, toast } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
 import { AFTER_DISABLING, endRuns, setDisabled, undelete } from '../../parts/job-actions.js';
+import { startsHere } from '../../parts/run-job.js';
 import { askToSilence } from '../../parts/silence-dialog.js';
+import { dependentsFirst } from './plan.js';
 
 const AT_ONCE = 6;
-const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first.';
+const NAMED_IN_BAR = 5;
+const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first. You can bring jobs back for 7 days.';
+
+const notStarted = (job) => !startsHere(job) && (job.shadow ? 'shadow' : 'run elsewhere');
+const turning = (disabled) => ({
+  need: 'edit', act: (name) => setDisabled(name, disabled), undo: (name) => setDisabled(name, !disabled),
+  objection: (job) => job.disabled === disabled && `already ${disabled ? 'disabled' : 'enabled'}`,
+});
+
 /**
- * `need`: what the user must be allowed to do.
- * @typedef {{word: string, need: string, past: string, icon: string, danger?: boolean, note?: string,
- *   act: (name: string) => Promise<unknown>, undo?: (names: string[]) => Promise<unknown>}} Action
+ * `need`: what the user must be allowed to do; `objection`: why a job is left out; `order`: the groups of jobs, one after the other.
+ * @typedef {{word: string, need: string, past: string, icon: string, danger?: boolean, note?: string, objection?: (job: any) => string | false,
+ *   order?: typeof dependentsFirst, act: (name: string) => Promise<unknown>, undo?: (name: string) => Promise<unknown>}} Action
  */
 /** @type {Action[]} */
 const ACTIONS = [
-  { word: 'Run', need: 'run', past: 'started', icon: 'play', act: (name) => postOnce(jobPath(name, 'run')) },
-  { word: 'Run again', need: 'run', past: 'started again', icon: 'play', act: repeatFailure },
-  { word: 'Enable', need: 'edit', past: 'enabled', icon: 'check', act: (name) => setDisabled(name, false) },
-  { word: 'Disable', need: 'edit', past: 'disabled', icon: 'power', note: AFTER_DISABLING, act: (name) => setDisabled(name, true) },
+  { word: 'Run', need: 'run', past: 'started', icon: 'play', objection: notStarted, act: (name) => postOnce(jobPath(name, 'run')) },
+  {
+    word: 'Run again', need: 'run', past: 'started again', icon: 'play', act: (name) => postOnce(jobPath(name, 'rerun')),
+    objection: (job) => notStarted(job) || (job.status === 'success' && 'the newest run has succeeded'), // its last failure may be weeks old
+  },
+  { word: 'Enable', past: 'enabled', icon: 'check', ...turning(false) },
+  { word: 'Disable', past: 'disabled', icon: 'power', note: AFTER_DISABLING, ...turning(true) },
   { word: 'End', need: 'run', past: 'ended', icon: 'stop', act: endRuns },
-  { word: 'Delete', need: 'edit', past: 'deleted', icon: 'trash', danger: true, note: AFTER_DELETING, act: (name) => ask('DELETE', jobPath(name)), undo: undeleteAll },
+  {
+    word: 'Delete', need: 'edit', past: 'deleted', icon: 'trash', danger: true, note: AFTER_DELETING, order: dependentsFirst,
+    objection: (job) => job.source && `defined in ${job.source} on the servers`, act: (name) => ask('DELETE', jobPath(name)), undo: undelete,
+  },
 ];
 
-export function Bulk({ names, done }) {
-  const all = names.length === 1 ? '1 job' : `${names.length} jobs`;
-  const perform = async (/** @type {Action} */ { word, past, danger, note, act, undo }) => {
-    const text = `${word} ${names.length > 5 ? all : names.join(', ')}?${note ? ` ${note}` : ''}`;
-    if (!(await confirm(`${word} ${all}`, text, { action: word, danger }))) return;
-    /** @type {string[]} */
-    const succeeded = [];
-    const failures = await each(names, (/** @type {string} */ name) => act(name).then(() => succeeded.push(name)));
-    const revert = undo && succeeded.length ? () => undo(succeeded) : undefined;
-    if (failures.length) toast(`${succeeded.length} ${past}; ${failures.length} failed: ${failures[0]}`, true, '', revert);
-    else toast(`${all} ${past}.`, false, '', revert);
-    done();
+/**
+ * `names` are selected, and `shown` are on this page. `total` jobs match the filters, and `findAll()` resolves to their names.
+ * `onSelect(names)` replaces the selection, and `onDone()` follows an action.
+ */
+export function Bulk({ names, shown, total, findAll, onSelect, onDone }) {
+  const perform = async (/** @type {Action} */ action) => {
+    const { waves, leftOut } = await plan(action, names);
+    if (!(await confirmPlan(action, waves.flat(), leftOut))) return;
+    const { done, failures } = await inWaves(waves, action.act);
+    const succeeded = new Set(done.flat());
+    const undo = action.undo && succeeded.size ? () => revert(action, done) : undefined;
+    if (failures.length) toast(`${succeeded.size} ${action.past}; ${failures.length} failed and stay selected: ${failures[0]}`, true, '', undo);
+    else toast(`${counted(succeeded.size, 'job')} ${action.past}.`, false, '', undo);
+    onSelect(waves.flat().filter((name) => !succeeded.has(name)));
+    onDone();
   };
+  const unseen = names.filter((name) => !shown.includes(name));
+  const extend = () => attempt(async () => onSelect(await findAll()));
   return html`<div class="bulk" role="group" aria-label="Selected jobs">
-    <span class="grow">${all} selected</span>
+    <div class="selection">
+      <strong>${counted(names.length, 'job')} selected</strong>
+      <button type="button" class="link" onClick=${() => onSelect([])}>Clear</button>
+      ${total > 0 && (total !== names.length || shown.some((name) => !names.includes(name))) && html`<button type="button" class="link" onClick=${extend}>${
+        total === 1 ? 'Select only the match' : `Select all ${total.toLocaleString('en')} matches`}</button>`}
+      ${unseen.length > 0 && html`<span class="small one-line">${unseen.length.toLocaleString('en')} not on this page: ${unseen.slice(0, NAMED_IN_BAR).join(', ')}${unseen.length > NAMED_IN_BAR && ', …'}</span>`}
+    </div>
     ${may('run') && html`<button type="button" class="button" onClick=${() => askToSilence({ kind: 'jobs', names })}><${Icon} name="bell-off" />Silence</button>`}
     ${ACTIONS.filter(({ need }) => may(need)).map((action) => html`<button key=${action.word} type="button" class="button ${action.danger ? 'danger' : ''}"
       onClick=${() => perform(action)}><${Icon} name=${action.icon} />${action.word}</button>`)}
   </div>`;
 }
 
-/** Bring back jobs, the last deleted first, because a parent can only go after its dependent jobs. @param {string[]} names */
-function undeleteAll(names) {
-  return attempt(async () => {
-    for (const name of names.toReversed()) await undelete(name);
-  }, names.length === 1 ? `${names[0]} is back.` : `${names.length} jobs are back.`);
+/** {waves, leftOut}: the names to act on, in groups, and why the others are left out. The jobs are read again, because the ticks may be old. */
+async function plan({ need, objection, order = (jobs) => [jobs] }, names) {
+  const jobs = [];
+  const leftOut = new Map();
+  const read = async (name) => {
+    const job = await get(jobPath(name));
+    const allowed = may('edit-all') || (await get('whoami', { job: name })).allows.includes(need);
+    const reason = allowed ? objection?.(job) : 'not allowed by your roles';
+    if (reason) leftOut.set(name, reason);
+    else jobs.push(job);
+  };
+  await each(names, (name) => read(name).catch((error) => leftOut.set(name, error.status === 404 ? 'deleted or renamed meanwhile' : error.message)));
+  return { waves: order(jobs, leftOut).map((wave) => wave.map(({ name }) => name)), leftOut };
 }
 
-/** Repeat a job's newest failure. A job that works is left alone, because its last failure may be weeks old. */
-async function repeatFailure(name) {
-  if ((await get(jobPath(name))).status === 'success') throw new Error('its newest run has succeeded');
-  await postOnce(jobPath(name, 'rerun'));
+function confirmPlan({ word, past, danger, note = '' }, names, leftOut) {
+  const reasons = Map.groupBy(leftOut.keys(), (name) => leftOut.get(name));
+  const details = html`${names.length > 0 && html`<${NameList} names=${names.toSorted()} />`}
+    ${[...reasons].map(([reason, some]) => html`<p class="tone-warn">Left out (${reason}):</p><${NameList} names=${some.toSorted()} />`)}`;
+  if (!names.length) return confirm(`No job can be ${past}`, 'Nothing was changed.', { action: '', refuse: 'Close', details });
+  return confirm(`${word} ${counted(names.length, 'job')}`, `${word} ${names.length === 1 ? 'this job' : 'these jobs'}? ${note}`, { action: word, danger, details });
+}
+
+/** Call `act` for the names of one group after the other. Returns the groups of those that succeeded, and the errors. */
+async function inWaves(waves, act) {
+  const done = [];
+  const failures = [];
+  for (const wave of waves) {
+    const succeeded = [];
+    failures.push(...await each(wave, (name) => act(name).then(() => succeeded.push(name))));
+    done.push(succeeded);
+  }
+  return { done, failures };
+}
+
+/** Undo an action, the last group first: a step can only come back after its parent. */
+async function revert({ undo, danger }, waves) {
+  const { done, failures } = await inWaves(waves.toReversed(), undo);
+  const names = done.flat();
+  if (failures.length) toast(`Undone for ${counted(names.length, 'job')}; ${failures.length} failed: ${failures[0]}`, true);
+  else toast(`${names.length === 1 ? `${names[0]} is` : `${names.length} jobs are`} ${danger ? 'back' : 'as before'}.`);
 }
 
 /** Call `act` for each name, a few at a time, and return the errors. */

@@ -10,6 +10,8 @@ import { JobsTable } from '../../parts/jobs-table.js';
 import { Pager } from '../../parts/pager.js';
 import { Bulk } from './bulk.js';
 
+const NAMES_AT_ONCE = 1000;
+
 /** `filters` as the API takes them. `onShown(true)` is called once the jobs are there. */
 export function JobList({ filters, onShown }) {
   const { sort = 'name', order = 'ASC', page = '1' } = route.value.query;
@@ -43,7 +45,17 @@ export function JobList({ filters, onShown }) {
           marked=${marked} onMark=${setMarked} />` : html`<${Empty}>${Object.keys(filters).length ? 'No matching jobs.' : 'There are no jobs yet.'}<//>`}
       <${Pager} page=${number} size=${PAGE} total=${data.total} onPage=${(next) => setQuery({ page: next === 1 ? '' : next })} />
     <//>`}
-    ${marked.size > 0 && html`<${Bulk} names=${[...marked]} done=${() => { setMarked(new Set()); reload(); }} />`}`;
+    ${marked.size > 0 && html`<${Bulk} names=${[...marked]} shown=${names} total=${data?.total ?? 0} findAll=${() => fetchNames(filters)}
+      onSelect=${(selected) => setMarked(new Set(selected))} onDone=${reload} />`}`;
+}
+
+async function fetchNames(filters) {
+  const names = [];
+  for (;;) {
+    const { jobs } = await fetchPage({ ...filters, _start: names.length, _end: names.length + NAMES_AT_ONCE });
+    names.push(...jobs.map((job) => job.name));
+    if (jobs.length < NAMES_AT_ONCE) return names;
+  }
 }
 
 async function fetchPage(query, signal) {

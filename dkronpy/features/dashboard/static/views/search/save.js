@@ -5,7 +5,6 @@ import { here, linkHere, putView, savedViews, sharedFault } from '../../core/sav
 import { Copy } from '../../parts/copy.js';
 import { Dialog, toast } from '../../parts/dialog.js';
 import { Failure } from '../../parts/page.js';
-import { audienceOf } from '../../parts/saved-views.js';
 
 const LONGEST = 64;
 
@@ -44,7 +43,7 @@ export function SaveDialog({ onClose }) {
         ${[false, true].map((one) => html`<label key=${one} class="mode"><input type="radio" name="audience" checked=${shared === one}
           onChange=${() => setShared(one)} /><span>${one ? 'Everybody' : 'Only me'}</span></label>`)}</fieldset>`}
       <p class="muted" role="status">${shared ? 'Everybody gets it in their menu.' : 'It is kept in this browser.'}
-        ${replaces && ` It replaces the other view of this name ${audienceOf(view)}.`}</p>
+        ${replaces && ` It replaces the other view of this name ${shared ? 'for everybody' : 'in this browser'}.`}</p>
       <div class="actions">
         ${old && html`<button type="button" class="button danger" onClick=${() => finish(putView(old), `Deleted “${old.name}”.`)}>Delete</button><span class="grow"></span>`}
         <button type="button" class="button" onClick=${onClose}>Close</button>

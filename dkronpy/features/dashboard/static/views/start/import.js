@@ -1,10 +1,12 @@
 // Turns a pasted crontab into jobs. The server reads the text; this form adds what a crontab doesn't say.
 import { html, useRef, useState } from '../../lib.js';
-import { post } from '../../core/api.js';
+import { may } from '../../core/access.js';
+import { ask, jobPath, post, withoutCommands } from '../../core/api.js';
 import { overview } from '../../core/live.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
 import { who } from '../../core/session.js';
+import { counted } from '../../core/words.js';
 import { serverZone } from '../../core/zones.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { Faults } from '../editor/faults.js';
@@ -15,6 +17,13 @@ import { Where } from '../editor/where.js';
 import { Imported } from './imported.js';
 import { atBoot, Differences, jobsInWords, Lines, Unread } from './lines.js';
 import { EXAMPLE, takePasted, usePaste } from './paste.js';
+
+/** How the jobs begin, while cron still has their lines. */
+const BEGINNINGS = {
+  disabled: ['Disabled', 'They start when you have stopped them in cron.'],
+  shadow: ['As shadows', 'The safe way: cron goes on running them. Here they start nothing, and are compared with cron until you cut them over.'],
+  running: ['Running', 'They run at once. Until you stop them in cron, they run twice.'],
+};
 
 export function Import() {
   const [created, setCreated] = useState(null);
@@ -33,22 +42,29 @@ function keysOf(text) {
 async function preview({ names, ...draft }, signal) {
   const keys = keysOf(draft.text);
   const numbered = keys.flatMap((key, index) => (key in names ? [[index + 1, names[key]]] : []));
-  const answer = await post('crontab/preview', { ...draft, names: Object.fromEntries(numbered) }, { signal });
-  return { ...answer, lines: answer.lines.map((line) => ({ ...line, key: keys[line.number - 1] })) };
+  const answer = await post('crontab/preview', { ...draft, file: undefined, names: Object.fromEntries(numbered) }, { signal });
+  return { ...answer, lines: answer.lines.map((line) => ({ ...line, key: keys[line.number - 1], notes: line.notes.map(withoutCommands) })) };
+}
+
+/** A shadow is linked to its `counterpart`, the line in cron. */
+async function createJob(job, counterpart) {
+  await post('jobs', job, { headers: { 'If-None-Match': '*' } });
+  if (counterpart) await ask('PUT', jobPath(job.name, 'counterpart'), { body: counterpart });
 }
 
 const refusal = (errors) => Object.assign(new Error(), { errors });
 
 function Form({ node, onCreated }) {
-  const [start] = useState(() => ({ text: takePasted(), system: null, user: '', timezone: serverZone.value, tags: { node }, owner: '', prefix: '', names: {} }));
-  const plain = useDraft(start, false);
+  const [start] = useState(() => ({ text: takePasted(), system: null, user: '', timezone: serverZone.value, tags: { node }, owner: '', prefix: '', keep_mail: false, names: {} }));
+  const plain = useDraft(start, false, start.text !== '');
   const { draft } = plain;
   const asked = useSettled(JSON.stringify(draft));
   const { data, error, reload } = useLoad((signal) => (JSON.parse(asked).text.trim() ? preview(JSON.parse(asked), signal) : Promise.resolve(null)), [asked]);
   const form = withPreview(plain, { error });
   const { save } = useSaving(form);
   const [ticks, setTicks] = useState({});
-  const [disabled, setDisabled] = useState(true);
+  const [beginning, setBeginning] = useState('disabled');
+  const shadow = beginning === 'shadow';
   const created = useRef([]); // also those of an attempt that failed halfway
   usePaste((text) => form.change('text', draft.text.trim() ? `${draft.text.trimEnd()}\n${text}` : text));
 
@@ -64,12 +80,13 @@ function Form({ node, onCreated }) {
   const create = async () => {
     const fresh = await preview(draft); // what is shown may lag behind the last key
     if (fresh.cron_question) throw refusal([{ field: 'cron', message: 'choose the cron that reads this crontab' }]);
+    if (shadow && fresh.system && !draft.file?.startsWith('/')) throw refusal([{ field: 'file', message: 'needs the whole path of the crontab, such as /etc/crontab' }]);
     const chosen = fresh.lines.filter(isChosen);
     const wrong = chosen.flatMap(({ number, errors }) => errors.map(({ field, message }) => ({ field: `line.${number}`, message: `${field} ${message}` })));
     if (wrong.length) throw refusal(wrong);
     for (const line of chosen) {
-      const job = { ...line.job, disabled };
-      await post('jobs', job, { headers: { 'If-None-Match': '*' } }).catch((fault) => {
+      const job = { ...line.job, shadow, disabled: beginning === 'disabled' };
+      await createJob(job, shadow && line.counterpart && { ...line.counterpart, place: fresh.system ? draft.file : '' }).catch((fault) => {
         reload();
         throw refusal([{ field: `line.${line.number}`, message: `${fault.message} (${jobsInWords(created.current.length)} created before it)` }]);
       });
@@ -101,13 +118,25 @@ function Form({ node, onCreated }) {
     ${readable.length > 0 && html`<${Lines} lines=${readable} unread=${lines.length - readable.length} names=${draft.names} isChosen=${isChosen} onTick=${tick} onName=${rename} />`}
     <${Unread} lines=${lines.filter((line) => !line.job)} />
     <${Differences} lines=${chosen} />
-    ${readable.length > 0 && html`<div class="row deciding">
-      <button type="submit" class="button primary" disabled=${!chosen.length}>Create ${jobsInWords(chosen.length)}</button>
-      <label class="check"><input type="checkbox" checked=${disabled} onChange=${(event) => setDisabled(event.target.checked)} />
-        Disabled until I have stopped them in cron</label>
+    ${readable.length > 0 && html`<${Beginning} form=${form} chosen=${beginning} onChoose=${setBeginning} system=${data.system} />
+    <div class="row deciding">
+      <button type="submit" class="button primary" disabled=${!chosen.length}>Create ${counted(chosen.length, shadow ? 'shadow' : 'job')}</button>
     </div>`}
     <${Completions} names=${form.names} />
   </form>`;
+}
+
+/** Only an administrator may link a job to a crontab, because nodes then read and change that file. */
+function Beginning({ form, chosen, onChoose, system }) {
+  return html`<${Card} title="">
+    <fieldset class="modes"><legend>How the jobs begin</legend>
+      ${Object.entries(BEGINNINGS).map(([name, [words]]) => html`<label key=${name} class="mode"><input type="radio" name="beginning" checked=${chosen === name}
+        disabled=${name === 'shadow' && !may('admin')} onChange=${() => onChoose(name)} /><span>${words}</span></label>`)}</fieldset>
+    <p class="muted" role="status">${BEGINNINGS[chosen][1]}${chosen !== 'shadow' && ` Shadows are safer: they are compared with cron first${may('admin') ? '' : ', but only an administrator can make them here'}.`}</p>
+    ${chosen === 'shadow' && system && html`<div class="fields"><${Field} form=${form} field=${{
+      path: 'file', label: 'File', kind: 'text', mono: true, wide: true, required: true, help: 'Where the machine has this crontab, such as /etc/crontab. A cutover changes it.',
+    }} /></div>`}
+  <//>`;
 }
 
 /** A choice between `modes`, by their words. If the user has to choose, `question` says why. */
@@ -135,6 +164,7 @@ function Machine({ form, system, cron, doubt }) {
       <${Field} form=${form} field=${{ path: 'timezone', label: 'Time zone', kind: 'zone', empty: '', help: 'That of the machine. CRON_TZ comes first.' }} />
       <${Field} form=${form} field=${{ path: 'prefix', label: 'Names begin with', kind: 'text', empty: '' }} />
       <${Field} form=${form} field=${{ path: 'owner', label: 'Owner of the jobs', kind: 'text', empty: '' }} />
+      <${Field} form=${form} field=${{ path: 'keep_mail', label: 'Keep cron’s mails: send whatever a run prints', kind: 'flag' }} />
     </div>
   </section>`;
 }

@@ -1,5 +1,5 @@
 // "What if app1 were away on Sunday?" The address has the question as ?away=NODE&during=FROM..TO.
-import { html } from '../../lib.js';
+import { html, useEffect, useState } from '../../lib.js';
 import { get, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { between, boundsOf } from '../../core/period.js';
@@ -69,12 +69,19 @@ export function AwayPanel({ answer }) {
   const { data: members } = useLoad((signal) => get('members', {}, { signal }), []);
   const names = [...new Set([node, ...(members ?? []).map((member) => member.Name)])].sort();
   const today = dayKey(now.peek());
+  const [past, setPast] = useState('');
+  useEffect(() => setPast(''), [from]);
+  const setDay = ({ target: { value } }) => {
+    setPast(value < today ? value : '');
+    if (value >= today) showDay(node, value);
+  };
   const whole = from === dayStart(dayKey(from)) && to === nextDay(from);
   const fields = html`
     <label>Node<select class="input" name="node" value=${node} onChange=${({ target }) => showAbsence(target.value, from, to)}>
       ${names.map((name) => html`<option key=${name}>${name}</option>`)}</select></label>
-    <label>Day<input class="input" type="date" name="day" min=${today} value=${dayKey(from)} onChange=${({ target }) => target.value >= today && showDay(node, target.value)} /></label>`;
+    <label>Day<input class="input" type="date" name="day" min=${today} value=${past || dayKey(from)} aria-invalid=${past ? 'true' : undefined} onChange=${setDay} /></label>`;
   return html`<${Panel} title="What if ${node} were away ${whole ? `on ${show(from, 'day')}` : periodWords(from, to)}?" fields=${fields} answer=${answer}
+      fault=${past && 'That day has passed: choose a later one.'}
       actions=${html`<button type="button" class="button" onClick=${discard}>Close</button>`}>
     ${answer.data && html`<${Effects} ...${answer.data} />`}
   <//>`;

@@ -1,5 +1,5 @@
 // "What if it ran at 03:00?" The address has the question as ?move=JOB&fire=TIME&to=TIME, or with &schedule=TEXT.
-import { html, useState } from '../../lib.js';
+import { html, useEffect, useState } from '../../lib.js';
 import { useAccess } from '../../core/access.js';
 import { ask, jobPath, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
@@ -42,6 +42,8 @@ export function MovePanel({ answer, onSaved }) {
   }, [name]);
   const allows = useAccess(name);
   const [emptied, setEmptied] = useState(false); // the address can't tell an empty schedule from none
+  const [wrongTime, setWrongTime] = useState('');
+  useEffect(() => setWrongTime(''), [name, to, schedule]);
   const { job, tag } = saved ?? {};
   const changes = answer.data && Object.keys(answer.data.changes).length > 0 ? answer.data.changes : null;
   const save = async () => {
@@ -56,22 +58,25 @@ export function MovePanel({ answer, onSaved }) {
   };
   const setTime = ({ target }) => {
     const time = new Date(target.value).getTime();
+    setWrongTime(time > Date.now() ? '' : `${Number.isNaN(time) ? 'Enter a date and a time' : 'That time has passed: choose a later one'}.`);
     if (time > Date.now()) setQuery({ to: iso(time), schedule: '', ...revealing(time) });
   };
   const setSchedule = ({ target }) => {
     setEmptied(!target.value);
+    setWrongTime('');
     setQuery({ schedule: target.value, to: '' });
   };
   const at = dayKey(to) === dayKey(fire) ? `at ${show(to, 'minute')}` : `on ${show(to, 'short')}`;
   const title = schedule ? `What if ${name} had this schedule?` : to === ms(fire) ? `Move ${name}` : `What if ${name} ran ${at}?`;
   const fields = html`
-    <label>Time<input class="input" type="datetime-local" name="to" defaultValue=${localTime(to, 16)} ref=${following(localTime(to, 16))} onInput=${setTime} /></label>
+    <label>Time<input class="input" type="datetime-local" name="to" defaultValue=${localTime(to, 16)} aria-invalid=${wrongTime ? 'true' : undefined}
+      ref=${wrongTime ? undefined : following(localTime(to, 16))} onInput=${setTime} /></label>
     ${job?.schedules.length > 0 ? allows?.('edit') && html`<a href=${href(['edit', name])}>Edit its schedules</a>`
       : html`<label>Schedule<input class="input mono" name="schedule" spellcheck=${false} autocomplete="off" autocapitalize="off" onInput=${setSchedule} onBlur=${() => setEmptied(false)}
           value=${emptied ? '' : schedule || (changes?.schedule ?? job?.schedule ?? '')} /></label>`}`;
   const actions = html`<button type="button" class="button" onClick=${discard}>Discard</button>
-    ${allows?.('edit') && html`<button type="button" class="button primary" disabled=${!(job && changes && answer.fresh)} onClick=${save}>${job?.source ? 'Detach and save' : 'Save'}</button>`}`;
-  return html`<${Panel} title=${title} fields=${fields} actions=${actions} answer=${answer}>
+    ${allows?.('edit') && html`<button type="button" class="button primary" disabled=${!(job && changes && answer.fresh) || Boolean(wrongTime) || emptied} onClick=${save}>${job?.source ? 'Detach and save' : 'Save'}</button>`}`;
+  return html`<${Panel} title=${title} fields=${fields} actions=${actions} answer=${answer} fault=${wrongTime}>
     ${answer.data && html`<p><strong>${answer.data.description}</strong>${job?.timezone && html` <span class="muted">${job.timezone}</span>`}</p>`}
     ${answer.data && !changes && html`<p class="muted">Nothing changes yet. Drag the bar, press ← or → on its row, or type a time or a schedule.</p>`}
     ${changes && html`<${Overlaps} name=${name} ...${answer.data} />${job && html`<${ChangedRuns} before=${job} timing=${changes} />`}`}

@@ -27,13 +27,14 @@ export function useAnswer(subject, question, ask) {
   return { data, error, fresh: answer?.text === text, reload };
 }
 
-export function Panel({ title, fields, actions, answer: { error, fresh }, children }) {
+/** `fault`: why the fields are no question. It is shown in place of the answer to the last one. */
+export function Panel({ title, fields, actions, answer: { error, fresh }, fault, children }) {
   useEffect(() => {
     const escape = (event) => event.key === 'Escape' && !document.querySelector('dialog[open]') && discard();
     addEventListener('keydown', escape);
     return () => removeEventListener('keydown', escape);
   }, []);
-  const why = error && (error.errors?.[0]?.message ?? error.message);
+  const why = fault || (error && (error.errors?.[0]?.message ?? error.message));
   return html`<section class="tl-panel" aria-label="What if">
     <div class="stack-small"><h2>${title}</h2><div class="tl-fields">${fields}</div></div>
     <div class="tl-answer" role="status" aria-busy=${!fresh} tabindex="0">${why ? html`<p class="tone-warn">${why[0].toUpperCase()}${why.slice(1)}</p>` : children}</div>

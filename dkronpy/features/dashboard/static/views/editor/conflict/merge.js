@@ -1,6 +1,7 @@
 // Merges two people's changes to one record: field by field, and line by line within a text.
 import { differences } from '../../../parts/difference.js';
 import { diff3Merge } from '../../../vendor/diff3.js';
+import { variablesOf } from '../environment.js';
 import { valueAt, withValue } from '../fields.js';
 
 /**
@@ -20,13 +21,11 @@ const same = (one, other) => !('value' in differences({ value: one }, { value: o
 /** @param {unknown} value */
 const isObject = (value) => value !== null && typeof value === 'object' && !Array.isArray(value);
 
-/** The object in a text, which is how executors keep variables; otherwise null. @param {unknown} text */
-function objectIn(text = '{}') {
-  try {
-    return typeof text === 'string' && text.startsWith('{') ? JSON.parse(text) : null;
-  } catch {
-    return null;
-  }
+/** The variables in the text of an executor's option; null if it has something else. @param {unknown} option */
+function objectIn(option) {
+  /** @type {{name: string, value: string}[] | null} */
+  const variables = typeof option === 'object' ? null : variablesOf(option);
+  return variables && Object.fromEntries(variables.map(({ name, value }) => [name, value]));
 }
 
 /**

@@ -2,7 +2,7 @@
 import { html, useRef } from '../../../lib.js';
 import { attempt } from '../../../parts/dialog.js';
 import { Field } from '../field.js';
-import { hasScript } from '../fields.js';
+import { hasScript, isTrue } from '../fields.js';
 import { cleanScript, interpreterFor, interpreterOf, isScript } from './text.js';
 
 const FIRST_LINES = '#!/usr/bin/env bash\nset -euo pipefail\n\n';
@@ -62,5 +62,5 @@ export function CommandOrScript({ form }) {
         help: html`It runs with <code>${interpreterOf(script).slice(0, 80)}</code>.${!script.startsWith('#!') && ' A first line with #! chooses another interpreter.'}`,
       }} />`}
     </div>
-    ${!scripted && html`<${Field} form=${form} field=${{ path: 'executor_config.shell', label: 'Run in a shell (pipes, variables, several lines)', kind: 'text-flag' }} />`}`;
+    ${!scripted && html`<${Field} form=${form} field=${{ path: 'executor_config.shell', label: 'Run in a shell (pipes, variables, several lines)', flag: { on: 'true' }, shown: String(isTrue(shell)) }} />`}`;
 }
