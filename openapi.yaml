@@ -1163,6 +1163,10 @@ paths:
       - {$ref: '#/components/parameters/OutputText'}
       - {$ref: '#/components/parameters/IgnoreCase'}
       - {$ref: '#/components/parameters/Late'}
+      - name: missed
+        description: Only the fires that should have run, whether missed or skipped for lack of a node (`true`), or all others.
+        in: query
+        schema: {type: boolean}
       - {$ref: '#/components/parameters/JobTags'}
       - name: status
         description: One state or several, separated by commas.
@@ -2240,6 +2244,10 @@ paths:
       - {$ref: '#/components/parameters/OutputText'}
       - {$ref: '#/components/parameters/IgnoreCase'}
       - {$ref: '#/components/parameters/Late'}
+      - name: missed
+        description: Only the fires that should have run, whether missed or skipped for lack of a node (`true`), or all others.
+        in: query
+        schema: {type: boolean}
       - {$ref: '#/components/parameters/JobTags'}
       - name: status
         description: One state or several, separated by commas.
@@ -2456,7 +2464,8 @@ paths:
         in: query
         schema: {type: string}
       - name: minute
-        description: If nothing happened in that second, explain the first fire in its minute, or else the closest run.
+        description: If `at` is a full minute and nothing happened in its first second, explain the first fire in that minute, or else
+          the closest run.
         in: query
         schema: {type: boolean, default: false}
       responses:
@@ -7829,7 +7838,7 @@ components:
         urgent: {type: boolean, description: Whether the job's `notify.level` is `urgent`.}
         blocks: {type: integer, description: How many jobs can't run because of it.}
         external: {type: boolean, description: Whether the job is external.}
-        last_line: {type: string, description: The last line of the output of `run`.}
+        last_line: {type: string, description: 'The last line of the output of `run`, or the line with its error.'}
         run: {$ref: '#/components/schemas/RunInShort'}
         owner: {type: string, description: 'The job''s `owner`, or else its `owner_email`.'}
         notes: {type: string, description: 'The first line of the job''s notes that is no heading, as plain text of at most 200 characters.'}
@@ -7898,7 +7907,7 @@ components:
     Caller:
       type: object
       description: Who sent the request, and what the dashboard has to know about the server.
-      required: [name, write, tokens, roles, allows, groups, session, via, expires_at, version, timezone]
+      required: [name, write, tokens, roles, allows, groups, session, via, expires_at, version, timezone, public_url]
       properties:
         name: {type: string}
         write: {type: boolean, description: Whether they may write any job.}
@@ -7925,6 +7934,7 @@ components:
         expires_at: {type: string, format: date-time, nullable: true, description: When their token or session ends.}
         version: {type: string}
         timezone: {type: string, description: 'The cluster''s zone, in which jobs without a `timezone` run.'}
+        public_url: {type: string, description: 'The setting `public-url`. Without it, messages have no links.'}
     Chain:
       type: object
       description: One run of a chain.
@@ -8610,8 +8620,8 @@ components:
             and for backfills.'}
         external_id: {type: string, description: The id that the run has in the system that ran it; empty if it ran here.}
         earlier_run_id: {type: string, description: The `run_id` of the earlier run that is or was in its way; else empty.}
-        last_line: {type: string, description: 'The last line of the output without colours, at most 300 characters. Only in lists with
-            `last_line`.'}
+        last_line: {type: string, description: 'The last line of the output without colours, at most 300 characters. Of a failed run, it
+            is the last line that reports an error, if there is one near the end. Only in lists with `last_line`.'}
         recovered: {type: boolean, description: 'For an execution that did not succeed: whether its job has worked since.'}
         would_run_on:
           type: array
@@ -9648,7 +9658,7 @@ components:
         recovered: {type: string, format: date-time, nullable: true, description: When it worked again; null if it has not succeeded since.}
         external: {type: boolean, description: Whether the job is external.}
         run: {$ref: '#/components/schemas/RunInShort'}
-        last_line: {type: string, description: The last line of that run's output.}
+        last_line: {type: string, description: 'The last line of that run''s output, or the line with its error.'}
         flapping: {type: boolean, description: Whether the job keeps failing and recovering.}
     Refresh:
       type: object
@@ -10114,7 +10124,8 @@ components:
         explanation: {type: string}
     Totals:
       type: object
-      description: The number of executions with each result. `failed` includes those that timed out or were lost.
+      description: The number of executions with each result. `failed` includes those that timed out or were lost. `missed` is the number
+        of fires that should have run, including those that were skipped for lack of a node.
       required: [success, failed, killed, missed, skipped]
       properties:
         success: {type: integer}

@@ -143,6 +143,8 @@ class Caller(TypedDict):
     version: str
     timezone: str
     """The cluster's zone, in which jobs without a `timezone` run."""
+    public_url: str
+    """The setting `public-url`. Without it, messages have no links."""
 
 
 class Chain(TypedDict):
@@ -623,7 +625,8 @@ class Execution(TypedDict):
     earlier_run_id: str
     """The `run_id` of the earlier run that is or was in its way; else empty."""
     last_line: NotRequired[str]
-    """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
+    """The last line of the output without colours, at most 300 characters. Of a failed run, it is the last line that
+    reports an error, if there is one near the end. Only in lists with `last_line`."""
     recovered: NotRequired[bool]
     """For an execution that did not succeed: whether its job has worked since."""
     would_run_on: NotRequired[list[str]]

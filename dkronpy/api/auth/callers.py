@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Final
 
-from aiohttp.web import Request
+from aiohttp.web import Request, RequestKey
 
 from dkronpy.api.auth.oidc.users import SignedInUser, find_cookie_user, find_proxy_user, matches_group
 from dkronpy.api.auth.origin import is_own_page
@@ -27,6 +27,8 @@ from dkronpy.storage.catalog.writers.audit import Auditor
 log = logging.getLogger(__name__)
 
 _ACCESS_CACHE_ENTRIES: Final = 4096
+_TOKEN_NAME: Final = RequestKey("token_name", str)
+"""The name of the request's token, even if that is no longer valid."""
 
 
 class Authenticator:
@@ -64,7 +66,7 @@ class Authenticator:
                 raise unauthorized("sign in at the dashboard, or send a token as 'Authorization: Bearer TOKEN'")
             raise unauthorized("a token is needed: send it as 'Authorization: Bearer TOKEN'")
         digest = hash_token(secret.strip())
-        return self._find_file_token(digest) or self._find_stored_token(digest, client_address(request, settings))
+        return self._find_file_token(digest) or self._find_stored_token(digest, request)
 
     def is_still_valid(self, request: Request) -> bool:
         """Return whether the caller of an earlier request is still signed in with the same roles."""
@@ -97,18 +99,19 @@ class Authenticator:
                 found = ApiCaller(token.name, ACCESS_BY_SCOPE[token.scope], via=AuthMethod.TOKEN_FILE, digest=digest)
         return found
 
-    def _find_stored_token(self, digest: str, address: str) -> ApiCaller:
+    def _find_stored_token(self, digest: str, request: Request) -> ApiCaller:
         """Return the caller whose token in the store has this digest, and record the use. Raises HttpError 401."""
         found = self._tokens.find(digest)
         if found is None:
             raise _bad_token("the token is not known: check it, or ask an operator for another one")
         name, token = found
+        request[_TOKEN_NAME] = name
         fix = "ask an administrator for a new one"
         if token.revoked:
             raise _bad_token(f"token {name!r} was revoked at {format_rfc3339(token.revoked)}: {fix}")
         if token.is_expired(self._now()):
             raise _bad_token(f"token {name!r} expired at {format_rfc3339(token.expires)}: {fix}")
-        self._tokens.uses.note(name, address)
+        self._tokens.uses.note(name, client_address(request, self._settings()))
         return ApiCaller(name, self.access_of(token.roles), via=AuthMethod.TOKEN, digest=token.digest)
 
     def access_of(self, roles: Iterable[str], groups: Iterable[str] = ()) -> Access:
@@ -172,8 +175,9 @@ def audit_refusal(auditor: Auditor, mirror: Mirror, request: Request, status: in
     path = route_pattern(request)  # the path itself may contain a secret
     kind, part = _AUDITED_OBJECTS.get(first_segment(path), (ObjectKind.JOB, "job"))
     sender = request.get(CALLER, ANONYMOUS_CALLER)  # unset if the sender is unknown
-    by = "" if sender is ANONYMOUS_CALLER else sender.name
-    auditor.record(by, AuditAction.REFUSED, kind, request.match_info.get(part, ""), f"{request.method} {path}")
+    by = request.get(_TOKEN_NAME, "") if sender is ANONYMOUS_CALLER else sender.name
+    detail = f"{request.method} {path}" + (", with a revoked or expired token" if by and status == 401 else "")
+    auditor.record(by, AuditAction.REFUSED, kind, request.match_info.get(part, ""), detail)
 
 
 def _is_refusal(mirror: Mirror, request: Request, status: int) -> bool:

@@ -149,7 +149,9 @@ class ApiMiddleware:
             target = request.rel_url.with_path(path[:-1], encoded=True, keep_query=True)
             if "unrouted" not in await request.app.router.resolve(request.clone(rel_url=target)):
                 status = 301 if request.method in SAFE_METHODS else 307
-                return web.Response(status=status, headers={"Location": str(target)})
+                # The location is relative, because a proxy may serve this node under a prefix.
+                location = f"../{target.raw_path_qs[target.raw_path.rindex('/') + 1 :]}"
+                return web.Response(status=status, headers={"Location": location})
         raise _no_route(request)
 
 

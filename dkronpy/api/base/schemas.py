@@ -293,7 +293,8 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     earlier_run_id: str
     """The `run_id` of the earlier run that is or was in its way; else empty."""
     last_line: str | UnsetType = UNSET
-    """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
+    """The last line of the output without colours, at most 300 characters. Of a failed run, it is the last line that
+    reports an error, if there is one near the end. Only in lists with `last_line`."""
     recovered: bool | UnsetType = UNSET
     """For an execution that did not succeed: whether its job has worked since."""
     would_run_on: tuple[str, ...] | UnsetType = UNSET

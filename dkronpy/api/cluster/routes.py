@@ -68,6 +68,8 @@ class CallerSchema(msgspec.Struct, frozen=True):
     version: str
     timezone: str
     """The cluster's zone, in which jobs without a `timezone` run."""
+    public_url: str
+    """The setting `public-url`. Without it, messages have no links."""
 
 
 class PeerSchema(msgspec.Struct, frozen=True):
@@ -141,6 +143,7 @@ class ClusterRoutes(ContextResource, tag="cluster"):
             expires_at=time_or_null(0 if credential is None else credential.value.expires),
             version=__version__,
             timezone=default_zone().name,
+            public_url=self._settings().public_url,
         )
 
     @route("GET /v1/leader", Permission.SIGN_IN, errors=[503])

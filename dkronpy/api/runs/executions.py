@@ -17,6 +17,7 @@ from dkronpy.api.base.query import (
     FLAG,
     Alias,
     InQuery,
+    QueryBoolean,
     QueryEntries,
     QueryFlag,
     QueryText,
@@ -137,6 +138,8 @@ class _ExecutionFilters(msgspec.Struct, kw_only=True):
     """Find `output` in upper and lower case, in any alphabet."""
     late: Annotated[DurationNs | None, InQuery({**STRING, "example": "5m"}, partial(parse_duration, years=True))]
     """Only first attempts of scheduled runs that started at least this long after they were due."""
+    missed: QueryBoolean
+    """Only the fires that should have run, whether missed or skipped for lack of a node (`true`), or all others."""
     tags: QueryEntries
     """Only executions of jobs that have these tags, as in `tags[role]=web:1`."""
     status: Annotated[
@@ -285,6 +288,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             text=filters.output,
             ignore_case=filters.ignore_case and bool(filters.output),
             min_start_delay=filters.late,
+            missed=filters.missed,
         )
         cursor = filters.cursor or None
         executions, cursor = await self._executions.page(query, limit=filters.limit, cursor=cursor, criteria=criteria)

@@ -110,7 +110,8 @@ class _ExplainParameters(msgspec.Struct, kw_only=True):
     timezone: Annotated[Zone | None, InQuery(STRING, get_zone)]
     """The IANA time zone for the times in the texts. Default: the job's."""
     minute: Deferred[FalseByDefault]
-    """If nothing happened in that second, explain the first fire in its minute, or else the closest run."""
+    """If `at` is a full minute and nothing happened in its first second, explain the first fire in that minute, or
+    else the closest run."""
 
 
 class ExplainRoutes(ContextResource, tag="schedules"):
@@ -126,7 +127,8 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         visibility = self._visibility_of(request)
         edits = visibility.redact_edits(await self._catalog.jobs.list_edits(job.name))
         moment = await MomentReader(self._context).read_moment(job.name, edits, at, SECOND)
-        if query.minute() and moment.fire is None and not moment.executions:
+        names_second = query.at is not None and query.at % MINUTE != 0
+        if query.minute() and not names_second and moment.fire is None and not moment.executions:
             moment = await MomentReader(self._context).read_moment(job.name, edits, at, MINUTE)
         explainer = _FireExplainer(self._context, job, now, show)
         explanation = explainer.add_triggers(explainer.explain_moment(edits, moment), moment)

@@ -42,6 +42,8 @@ class SearchCriteria(msgspec.Struct, frozen=True):
     ignore_case: bool = False
     min_start_delay: DurationNs | None = None
     """The minimum start delay. Only first attempts of scheduled runs have a start delay."""
+    missed: bool | None = None
+    """Whether it is a fire that should have run, but did not."""
     deleted_until: Mapping[str, TimeNs] = _NO_DELETIONS
     """Hides executions that are about to be deleted. It maps job names to the `until` of `History.delete`."""
 
@@ -55,6 +57,8 @@ class SearchCriteria(msgspec.Struct, frozen=True):
             delay = execution.start_delay
             if delay is None or delay < self.min_start_delay:
                 return False
+        if self.missed is not None and self.missed != execution.should_have_run:
+            return False
         until = self.deleted_until.get(execution.job)
         return until is None or not is_deleted_until(execution, until)
 

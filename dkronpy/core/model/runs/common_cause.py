@@ -59,24 +59,25 @@ _NON_FATAL_PATTERN: Final = (
 )
 """Words which suggest that the program continued after the error."""
 _ERROR_PATTERN: Final = (
-    r"(?i)(?:error|exception)[\s:\]\"]|\b(?:fatal|panic|denied|refused|cannot|can't|could not|unable to|no such"
-    r"|no space|not found|timed out|failed to)\b|\bfailed: "
+    r"(?i)(?:error|exception)[\s:\]\"]|\b(?:fatal|critical|panic|denied|refused|cannot|can't|could not|unable to"
+    r"|no such|no space|not found|timed out|failed to)\b|\bfailed: "
 )
 """Signs of a line that gives a reason, unlike a script's closing `backup failed`."""
 _LOG_PREFIX_PATTERN: Final = (
     r"^\s*(?:dkron: |\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]{5,20}(?:Z| UTC| ?[+-]\d\d:?\d\d)?\]?[\s:-]+)"
 )
 """Timestamps and our own prefix, which would waste room in the subject of a message."""
-_MAX_CANDIDATE_LINES: Final = 5
+_MAX_CANDIDATE_LINES: Final = 100
+"""A script often cleans up after its error, and says so."""
 
 
 def find_error_line(output: bytes) -> str:
-    """Return the line that best explains a failure: the last of the final few lines that looks like an error, or else
-    the very last line. The result is empty if the output has no words."""
+    """Return the line that best explains a failure: the last of the final lines that looks like an error, or else the
+    very last line. The result is empty if the output has no words."""
     unprefixed = (re.sub(_LOG_PREFIX_PATTERN, "", line) for line in _significant_lines(output))
     lines = [*islice((line for line in unprefixed if any(map(str.isalpha, line))), _MAX_CANDIDATE_LINES)]
-    errors = [line for line in lines if re.search(_ERROR_PATTERN, line) and not re.search(_NON_FATAL_PATTERN, line)]
-    return (errors or lines or [""])[0].strip()
+    errors = (line for line in lines if re.search(_ERROR_PATTERN, line) and not re.search(_NON_FATAL_PATTERN, line))
+    return next(errors, lines[0] if lines else "").strip()
 
 
 def _significant_lines(output: bytes) -> Iterator[str]:

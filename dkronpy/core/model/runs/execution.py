@@ -432,6 +432,11 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return not self.state.may_have_run and self.reason in _MISSED_REASONS
 
     @property
+    def should_have_run(self) -> bool:
+        """Whether the fire was missed, or skipped for a reason that counts as that."""
+        return self.state is ExecutionState.MISSED or self.counts_as_missed
+
+    @property
     def is_waiting(self) -> bool:
         """Whether this is the placeholder of a run that waits for its turn or for a node, and has no node yet."""
         return self.state is ExecutionState.QUEUED and not self.attempt

@@ -61,7 +61,7 @@ class BrokenJobSchema(OutageSchema, frozen=True):
     external: bool
     """Whether the job is external."""
     last_line: str
-    """The last line of the output of `run`."""
+    """The last line of the output of `run`, or the line with its error."""
     run: RunInShortSchema | UnsetType
     owner: str
     """The job's `owner`, or else its `owner_email`."""
@@ -85,7 +85,7 @@ class RecoveredJobSchema(msgspec.Struct, frozen=True):
     """Whether the job is external."""
     run: RunInShortSchema
     last_line: str
-    """The last line of that run's output."""
+    """The last line of that run's output, or the line with its error."""
     flapping: bool
     """Whether the job keeps failing and recovering."""
 
@@ -236,7 +236,8 @@ CACHE_SECONDS: Final = 5.0
 
 
 class TotalsSchema(msgspec.Struct, frozen=True):
-    """The number of executions with each result. `failed` includes those that timed out or were lost."""
+    """The number of executions with each result. `failed` includes those that timed out or were lost. `missed` is
+    the number of fires that should have run, including those that were skipped for lack of a node."""
 
     success: int
     failed: int

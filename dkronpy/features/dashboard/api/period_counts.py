@@ -1,7 +1,8 @@
 """Counts the executions that were due in a period, by result and time, and finds the largest start delays.
 
 The counts match the lists of `/v1/executions`, without the fires of shadows (jobs that start nothing). Successes are
-also counted in memory, because the history may not keep a whole day of a frequent job."""
+also counted in memory, because the history may not keep a whole day of a frequent job. `missed` counts every fire that
+should have run, even if it was skipped or shares its record with others."""
 
 import asyncio
 from collections import defaultdict
@@ -14,8 +15,8 @@ import msgspec
 from dkronpy.api.base.context import ContextUser
 from dkronpy.api.base.schemas import Timestamp
 from dkronpy.api.base.visibility import Visibility
-from dkronpy.core.model.deleted_job import trash_name
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.deleted_job import is_in_trash, trash_name
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
@@ -33,7 +34,7 @@ RESULT_STATES: Final = {
 """The states that count as each result."""
 _RAN_STATES: Final = RESULT_STATES["success"] | RESULT_STATES["failed"] | RESULT_STATES["killed"]
 _MAX_READ_EXECUTIONS: Final = 3000
-"""The most executions whose start is examined."""
+"""The most executions whose start, or whose reason for not starting, is examined."""
 _MAX_BUCKETS: Final = 72
 _BUCKET_LENGTHS_NS: Final = tuple(minutes * MINUTE for minutes in (1, 2, 5, 10, 15, 20, 30, 60, 120, 180, 360, 720))
 
@@ -79,7 +80,7 @@ class PeriodCounter(ContextUser):
     _last_days: LastDayCounters
 
     async def count(self, period: Period, visibility: Visibility) -> tuple[BucketsSchema, bool]:
-        """Return the counts for the jobs that somebody may see, and whether all start delays are known."""
+        """Return the counts for the jobs that somebody may see, and whether all start delays and reasons are known."""
         last_day = self._last_days.get(visibility)
         jobs = visibility.names
         await shielded(last_day.start_loading())
@@ -99,16 +100,37 @@ class PeriodCounter(ContextUser):
             columns["success"][index] = max(columns["success"][index], success)
             late.append(delay)
         first = period.since - period.since % step
-        complete = True
+        missed, complete = await self._read_missed(period, jobs, sum(columns["missed"]) + sum(columns["skipped"]))
+        for execution in missed:
+            index = (execution.group - first) // step
+            counted = columns[execution.state.value]
+            counted[index] = max(counted[index] - 1, 0)
+            columns["missed"][index] += execution.count
         if period.since < (oldest := last_day.oldest()):
             older = Period(period.since, min(period.until, oldest - 1)).query(_RAN_STATES, jobs)
-            executions, complete = await self._executions.newest(older, _MAX_READ_EXECUTIONS)
+            executions, has_all = await self._executions.newest(older, _MAX_READ_EXECUTIONS)
+            complete &= has_all
             for execution in executions:
                 index = (execution.group - first) // step
                 if execution.start_delay is not None:
                     late[index] = max(late[index], execution.start_delay)
         seconds = [round(delay / SECOND, 3) if delay >= 0 else None for delay in late]
         return BucketsSchema(start=format_rfc3339(first), seconds=step // SECOND, late=seconds, **columns), complete
+
+    async def _read_missed(
+        self, period: Period, jobs: frozenset[str] | None, records: int
+    ) -> tuple[list[Execution], bool]:
+        """Return the records of fires that should have run, and whether these are all. Histories can't count by reason,
+        so this reads the period's skipped and missed `records`: of too many, only those of jobs with an outage."""
+        if records > _MAX_READ_EXECUTIONS or self._mirror.shadows:
+            troubled = frozenset(name for name, state in self._mirror.notable_states.items() if state.outage)
+            jobs = troubled if jobs is None else jobs & troubled
+        if not records or jobs == frozenset():
+            return [], True
+        query = period.query(RESULT_STATES["missed"] | RESULT_STATES["skipped"], jobs)
+        executions, complete = await self._executions.newest(query, _MAX_READ_EXECUTIONS)
+        missed = (one for one in executions if one.should_have_run)
+        return [one for one in missed if not is_trial(one.job) and not is_in_trash(one.job)], complete
 
     def _find_shadows(self, period: Period, visibility: Visibility) -> dict[str, TimeNs]:
         """Return the jobs that were shadows in the period, and until when."""

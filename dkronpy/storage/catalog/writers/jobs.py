@@ -189,7 +189,8 @@ class JobRecordWriter(Writer):
             changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
             if changed:
                 operations += self._put_revisions([job], by, counts, dependents if old is None else 0)
-                operations.append(self._audit_write(by, old, job, restored=state is not None))
+                was_here = old is not None or deleted is not None  # An import also brings a state.
+                operations.append(self._audit_write(by, old, job, restored=was_here and state is not None))
                 if job.parents and not set(job.parents) <= set(() if old is None else old.parents):
                     # This makes a concurrent deletion of a new parent conflict.
                     operations.append(Put(keys.dependency_marker, f"{since} {name}".encode()))

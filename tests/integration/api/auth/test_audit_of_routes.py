@@ -84,7 +84,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("takeOver", "POST", "/v1/jobs/a/take", None, ("switched", "job", "a")),
     ("cancelSwitch", "DELETE", "/v1/jobs/a/switch", None, ("switched", "job", "a")),
     ("forgetCounterpart", "DELETE", "/v1/jobs/a/counterpart", None, ("changed", "job", "a")),
-    ("restore", "POST", "/v1/restore", [job("b")], ("restored", "job", "b")),
+    ("restore", "POST", "/v1/restore", [job("b")], ("created", "job", "b")),
     ("apply", "POST", "/v1/apply", {"jobs": [ELSEWHERE]}, ("created", "job", "far")),
     ("pingUrl", "GET", "/v1/jobs/far/ping", None, ("read", "ping", "far")),
     ("renewPingUrl", "POST", "/v1/jobs/far/ping", None, ("changed", "ping", "far")),

@@ -130,7 +130,7 @@ async def test_trailing_slashes_redirect(api: TestClient) -> None:
         async with api.request(method, path, allow_redirects=False) as response:
             assert (response.status, response.headers["X-Whom"]) == (status, NODE)
             before, _, query = path.partition("?")
-            assert response.headers["Location"] == before.rstrip("/") + (f"?{query}" if query else "")
+            assert response.headers["Location"] == f"../{before.split('/')[-2]}" + (f"?{query}" if query else "")
     async with api.post("/v1/jobs/", json=job()) as response:
         assert response.status == 201
     for path in ("/nothing/", "//evil.example/", "//v1/jobs/", "/v1/jobs//", "/v1/leave/"):

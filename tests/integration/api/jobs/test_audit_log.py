@@ -32,7 +32,7 @@ async def test_everything_that_users_change(node: ApiNode, api: TestClient) -> N
         ("PATCH", "/v1/jobs/a", {"owner": "Shop", "retries": 2}, ("changed", "job", "a", "owner, retries")),
         ("POST", "/v1/jobs/a/toggle", None, ("disabled", "job", "a", "")),
         ("POST", "/v1/jobs/a/toggle", None, ("enabled", "job", "a", "")),
-        ("POST", "/v1/restore", [job("b")], ("restored", "job", "b", "")),
+        ("POST", "/v1/restore", [job("b")], ("created", "job", "b", "")),
         ("PUT", "/v1/groups/db", {"max": 2}, ("created", "group", "db", "")),
         ("PUT", "/v1/groups/db", {"max": 3}, ("changed", "group", "db", "max")),
         ("DELETE", "/v1/groups/db", None, ("deleted", "group", "db", "")),

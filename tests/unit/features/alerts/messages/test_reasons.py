@@ -41,7 +41,7 @@ async def as_json(world: World, subject: NotificationSubject) -> dict[str, Any]:
         ("Traceback (most recent call last):\n    raise KeyError\nKeyError: 'id'\n", {}, "KeyError: 'id'"),
         ("java.io.IOException: closed\n" + "\tat a.B.c(B.java:1)\n" * 60, {}, "java.io.IOException: closed"),
         ("error: busy, retrying\n0 errors\nquota used up\n", {}, "quota used up"),
-        ("error: long ago\n" + "copied\n" * 4 + "quota used up\n", {}, "quota used up"),
+        ("ERROR no quota\n" + "removing a file\n" * 20 + "cleanup done\n", {}, "ERROR no quota"),
         ("[2026-12-20 02:31:12,345] \x1b[31mERROR\x1b[0m bad row\n", {}, "ERROR bad row"),
         ("sh: 1: dump: not found\n", {"exit_code": 127}, "sh: 1: dump: not found"),
         ("DISK CRITICAL | /=99%\n/boot is fine\n", {"exit_code": 2, "check": CheckStatus.CRITICAL}, "DISK CRITICAL"),
