@@ -18,7 +18,8 @@ def test_views_and_tabs(dashboard: Dashboard) -> None:
         ("/ui/#/jobs/marked/show", "#/jobs/marked"),
         ("/ui/#/jobs/marked/show/executions", "#/jobs/marked?tab=runs"),
         ("/ui/#/settings", "#/groups"),
-        ("/ui/#/jobs?filter={&page=7&perPage=10&sort=id&order=ASC", "#/jobs?page=2"),
+        ("/ui/#/jobs?filter={&page=1&perPage=10&sort=id&order=ASC", "#/jobs"),
+        ('/ui/#/jobs?filter={"q":"no-such-job"}&page=7&perPage=10', "#/jobs?q=no-such-job&page=2"),
         ("/dashboard/jobs/marked/executions", "#/jobs/marked?tab=runs"),
         ("/ui/index.html#/members", "#/nodes"),
     ):

@@ -79,8 +79,7 @@ printf 'half\rwhole\n'; printf '\377\376 not utf-8\n'; exit 0"""
     browser.shows('<b class="pwned">bold</b> <script>window.pwned=1</script>', "complete")
     browser.shows(
         "red orange deep",
-        "␛]0;title␇ ␛[2J␛[10;10Hmoved ␛]8;;javascript:window.pwned=1␛\\link",
-        "whole",
+        "deep moved link whole",
         "\ufffd\ufffd not utf-8",
     )
     assert "half" not in browser.text_of(".terminal"), "a carriage return overwrites the line"

@@ -97,7 +97,7 @@ def test_counts_agree_with_their_lists(dashboard: Dashboard, server: Server) -> 
     agent.run("long")
     agent.job("nowhere", "true", schedule="@manually", tags={"gpu": "yes"})
     agent.run("nowhere")
-    expected = {"failed": 2, "missed": 0, "succeeded": 3, "in progress": 1, "jobs": 6, "jobs need attention": 2}
+    expected = {"failed": 2, "missed": 1, "succeeded": 3, "in progress": 1, "jobs": 6, "jobs need attention": 2}
     links = "[...document.querySelectorAll('.counts a, .broken .aside a')]"
     counts = f"{links}.map((one) => [...one.innerText.split(/ (.*)/, 2), one.hash])"
 

@@ -62,7 +62,7 @@ def test_what_broke_at_the_weekend_and_who_has_it(dashboard: Dashboard, server: 
         "the router is down",
         "Recovered prices answered 503",
     )
-    assert (hand.clicks, browser.script("return location.hash")) == (1, "#/?time=weekend")
+    assert (hand.clicks, browser.script("return location.hash.split('%40')[0]")) == (1, "#/?time=weekend")
     names = browser.script("return [...document.querySelectorAll('.broken a.opens')].map((one) => one.innerText)")
     assert names == ["payments", "mirror"]
     check_looks(browser)

@@ -133,13 +133,18 @@ def test_what_counts_as_a_difference(dashboard: Dashboard) -> None:
         ["id 123e4567-e89b-12d3-a456-426614174000", "id 00000000-0000-4000-8000-00000000000f"],
     ]
     unlike = [
+        ["connecting with timeout=30s", "connecting with timeout=1ms"],
+        ["cutoff 2030-01-31", "cutoff 2030-02-01"],
+        ["deleting before 2029-10-31T03:00:00Z", "deleting before 2029-01-31T03:00:00Z"],
+        ["rows since 1890000000", "rows since 1790000000"],
         ["sent 12 stones", "sent 13 stones"],
         ["HTTP 200", "HTTP 503"],
         ["10.0.0.1:5432", "10.0.0.2:5432"],
         ["version 16.4", "version 17.0"],
         ["commit 3fa9c2d81b07", "commit 77e0b1c5a9d2"],
     ]
-    same = "arguments[0].filter(([one, two]) => module.withoutNoise(one) === module.withoutNoise(two))"
-    assert evaluate(dashboard, "core/alignment.js", same, alike + unlike) == alike
+    runs = [[start * 1000, (start + 60) * 1000] for start in (1896058800, 1896145200)]  # 03:00 on these two days
+    same = "arguments[0].filter((pair) => new Set(pair.map((one) => module.withoutNoise(one, arguments[1]))).size < 2)"
+    assert evaluate(dashboard, "core/alignment.js", same, alike + unlike, runs) == alike
     reordered = "module.differences({ tags: { a: '1', b: '2' }, retries: 0 }, { tags: { b: '2', a: '1' }, retries: 1 })"
     assert evaluate(dashboard, "parts/difference.js", reordered) == {"retries": {"old": 0, "new": 1}}

@@ -10,14 +10,26 @@ const DAY = '(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)';
 const MONTH = '(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)';
 const TIME = String.raw`\d\d?:\d\d:\d\d(?:[.,]\d+)?(?:Z| ?[+-]\d\d:?\d\d)?`;
 
-/** What differs between any two runs. */
-const NOISE = [
-  String.raw`\b\d{4}[-/]\d\d[-/]\d\d(?:[T ](?:${TIME}|\d\d:\d\d))?`, // 2030-01-31T03:00:00Z
-  String.raw`\b(?:${DAY},? )?(?:${MONTH} {1,2}\d\d?|\d\d?[ /-]${MONTH}[ /-]\d{4})\b`, // Thu Jan 31, 31/Jan/2030
-  String.raw`\b${TIME}`,
-  String.raw`(?<!\d)20\d\d[01]\d[0-3]\d(?:[T_-]?\d{6})?(?!\d)`, // 20300131-030000
+const DURATION = String.raw`(?:\d+[hm]){0,2}\d+(?:\.\d+)? ?(?:[nuµm]?s|sec(?:ond)?s?|min(?:ute)?s?)\b`; // 1m3.5s
+/** What comes before a duration that was measured. Others, such as a timeout, were set. */
+const MEASURED = String.raw`(?<![\w-])(?:in|[Tt]ook|[Ee]lapsed|[Dd]uration|[Ll]atency|[Tt]ime|real|user|sys)\W{1,8}|\s\(`;
+// How far a time stamp may be from its run: because clocks differ, and because its time zone may be any.
+const SKEW = 10 * 60_000;
+const ANY_ZONE = 14 * 3_600_000;
+
+/** Times that say in full when they are. */
+const STAMP = [
+  String.raw`\b\d{4}[-/]\d\d[-/]\d\d[T ](?:${TIME}|\d\d:\d\d)`, // 2030-01-31T03:00:00Z
+  String.raw`(?<!\d)20\d\d[01]\d[0-3]\d[T_-]?\d{6}(?!\d)`, // 20300131-030000
   String.raw`\b[12]\d{9}(?:\d{3}){0,3}(?:\.\d+)?\b`, // since 1970, as in the ids of runs
-  String.raw`\b(?:\d+[hm]){0,2}\d+(?:\.\d+)? ?(?:[nuµm]?s|sec(?:ond)?s?|min(?:ute)?s?)\b`, // 1m3.5s
+].join('|');
+
+/** What differs between any two runs. A date without a time is not among it: that is often a value, such as a cutoff. */
+const NOISE = [
+  `(${STAMP})`,
+  String.raw`\b(?:${DAY},? )?(?:${MONTH} {1,2}\d\d?|\d\d?[ /-]${MONTH}[ /-]\d{4})[ :]${TIME}`, // Thu Jan 31 03:00:00, 31/Jan/2030:03:00:00
+  String.raw`\b${TIME}`,
+  String.raw`\b(?=\d)(?<=${MEASURED})${DURATION}`,
   String.raw`\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b`,
   String.raw`\b(?:pid|PID)[ =:]{1,2}\d+|(?<=[a-z])\[\d+\](?=:)`, // pid 71, cron[71]:
   String.raw`/tmp/tmp\.?\w+`,
@@ -25,8 +37,17 @@ const NOISE = [
 const ALL_NOISE = new RegExp(NOISE, 'g');
 const WORDS = new RegExp(String.raw`${NOISE}|[\p{L}\p{N}]+|\s+|.`, 'gu');
 
-/** A text in which all time stamps, durations and random ids are alike. */
-export const withoutNoise = (text) => text.replace(ALL_NOISE, '\0');
+/** A text in which measured durations, random ids and the time stamps within `periods` are alike. Those are the [start, end] (ms) of runs. */
+export const withoutNoise = (text, periods) => text.replace(ALL_NOISE, (noise, stamp) => (!stamp || isWithin(stamp, periods) ? '\0' : noise));
+
+function isWithin(stamp, periods) {
+  const [, seconds] = /^(\d{10})(?:\d{3})*(?:\.\d+)?$/.exec(stamp) ?? [];
+  const [, zone] = /:\d\d(?:[.,]\d+)? ?(Z|[+-]\d\d:?\d\d)$/.exec(stamp) ?? [];
+  const [century, year, month, day, hour, minute] = stamp.replace(/[T ](\d):/, ' 0$1:').match(/\d\d/g);
+  const time = seconds ? seconds * 1000 : Date.parse(`${century}${year}-${month}-${day}T${hour}:${minute}${zone?.replace(/(?<=\d\d):?(?=\d\d)/, ':') ?? 'Z'}`);
+  const slack = seconds || zone ? SKEW : ANY_ZONE;
+  return periods.some(([start, end]) => start - slack <= time && time <= end + slack);
+}
 
 /** [{same, before, after}]: alternating stretches of two lists, with the number of items on each side. Undefined if that takes too long. */
 function stretches(before, after) {

@@ -1,4 +1,5 @@
 // Requests to the API of the server that served this page.
+import { fetchPatiently } from './pending.js';
 import { refused, token } from './session.js';
 
 const base = new URL('../v1/', document.baseURI);
@@ -47,7 +48,7 @@ export const UNREACHABLE = 'This server can’t be reached.';
 /** Like `fetch`, but says in words that there was no answer. */
 async function answerOf(url, options) {
   try {
-    return await fetch(url, options);
+    return await fetchPatiently(url, options);
   } catch (error) {
     if (error.name === 'AbortError') throw error;
     throw new Error(options.method === 'GET' ? UNREACHABLE : `${UNREACHABLE} When it is back, check whether the change was made.`, { cause: error });

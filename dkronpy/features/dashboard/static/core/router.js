@@ -76,6 +76,9 @@ export function replace(path, query) {
   if (href(read().path) === href(route.peek().path)) rewrite(path, query);
 }
 
+/** Go to the present address of the same view. It keeps its query. */
+export const redirect = (path) => replace(path, read().query);
+
 function rewrite(path, query) {
   history.replaceState(history.state, '', href(path, query));
   route.value = read();

@@ -6,6 +6,8 @@ import { shown, visible } from './visible.js';
 
 const FIRST_DELAY = 500;
 const MAX_DELAY = 5000;
+/** The server sends something every 5 s. One that is frozen or cut off leaves the connection open, and sends nothing. */
+const SILENCE = 15_000;
 
 // Browsers allow only six connections to a server, for all tabs together. So a page gives up its own while it is hidden,
 // and when you leave it, because browsers keep such pages in case you go back.
@@ -21,16 +23,16 @@ effect(() => {
 
 /**
  * Read events until the returned function is called, and reconnect when the connection breaks or the page is shown again.
- * on.event(name, data, id); on.open(); on.lost(); on.refused(error) ends it. `resume`: send the last id again.
+ * on.event(name, data, id); on.open(); on.lost(silent); on.refused(error) ends it. `resume`: send the last id again.
  */
 export function stream(path, query, on, { resume = false } = {}) {
   const abort = new AbortController();
   let last = '';
 
-  async function read() {
+  async function read(signal, heard) {
     const asked = token.value;
     const response = await fetch(address(path, query), {
-      signal: AbortSignal.any([abort.signal, leaving.signal]),
+      signal: AbortSignal.any([abort.signal, leaving.signal, signal]),
       cache: 'no-store',
       headers: authorized(resume && last ? { 'Last-Event-ID': last } : {}),
     });
@@ -45,6 +47,7 @@ export function stream(path, query, on, { resume = false } = {}) {
     for (;;) {
       const { value, done } = await reader.read();
       if (done) return;
+      heard();
       const blocks = (rest + value).split('\n\n');
       rest = blocks.pop();
       for (const block of blocks) {
@@ -61,18 +64,22 @@ export function stream(path, query, on, { resume = false } = {}) {
       await shown();
       if (abort.signal.aborted) return;
       const began = performance.now();
+      const silence = watchSilence();
       try {
-        await read();
+        await read(silence.signal, silence.heard);
+        if (performance.now() - began > 2 * FIRST_DELAY) continue; // the server ends a stream when the reader's roles change
       } catch (error) {
         if (abort.signal.aborted) return;
         if (error instanceof ApiError && error.status < 500) {
           on.refused?.(error);
           return;
         }
+      } finally {
+        silence.end();
       }
       if (abort.signal.aborted) return;
       if (!visible.value) continue;
-      on.lost?.();
+      on.lost?.(silence.signal.aborted);
       delay = performance.now() - began > MAX_DELAY ? FIRST_DELAY : Math.min(delay * 2, MAX_DELAY);
       await new Promise((wake) => setTimeout(wake, delay));
     }
@@ -80,6 +87,19 @@ export function stream(path, query, on, { resume = false } = {}) {
 
   run();
   return () => abort.abort();
+}
+
+/** Its `signal` aborts unless `heard` is called often enough. */
+function watchSilence() {
+  const abort = new AbortController();
+  let timer;
+  const end = () => clearTimeout(timer);
+  const heard = () => {
+    end();
+    timer = setTimeout(() => abort.abort(), SILENCE);
+  };
+  heard();
+  return { signal: abort.signal, heard, end };
 }
 
 function parse(block) {

@@ -84,6 +84,9 @@ export function show(time, style = 'full', jobZone = undefined) {
 /** America/New_York is New York. */
 export const placeOf = (zone) => zone.split('/').at(-1).replaceAll('_', ' ');
 
+/** ' in New York', to follow times on the clock of `zone`; '' if that and the job's clock, which is shown nearby, are both the viewer's. */
+export const inZone = (zone, jobZone = zone) => (isHere(zone) && isHere(jobZone) ? '' : ` in ${placeOf(zone)}`);
+
 /** YYYY-MM-DD on the zone's clock. */
 export const dayKey = (time, jobZone) => wallClock(ms(time), zoneOf(jobZone)).slice(0, 10);
 

@@ -1,7 +1,7 @@
-// Splits terminal output into styled pieces of text. Colours and text styles are applied; other escape sequences are
-// shown as text.
+// Splits terminal output into styled pieces of text. Colours and text styles are applied. Sequences that move the cursor,
+// erase, or set a title or a link are left out, and other control characters are shown as symbols.
 
-const SEQUENCE = /\x1b\[([0-9;]*)m|([\x00-\x08\x0b\x0c\x0e-\x1f\x7f])/g;
+const SEQUENCE = /\x1b\[([0-9;]*)m|(\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)|\([0B]|[78=>M]))|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/g;
 const CONTROL = /[\x00-\x08\x0b-\x1f\x7f]/;
 
 export const PLAIN = Object.freeze({ fg: null, bg: null, flags: Object.freeze([]) });
@@ -22,7 +22,7 @@ export function pieces(line, look) {
     if (match.index >= from) add(line.slice(Math.max(at, from), match.index).replaceAll('\r', ''));
     at = match.index + match[0].length;
     if (match[1] !== undefined) current = changed(current, match[1]);
-    else if (match.index >= from) add(String.fromCharCode(match[0] === '\x7f' ? 0x2421 : 0x2400 + match[0].charCodeAt(0)), true);
+    else if (!match[2] && match.index >= from) add(String.fromCharCode(match[0] === '\x7f' ? 0x2421 : 0x2400 + match[0].charCodeAt(0)), true);
   }
   add(line.slice(Math.max(at, from)).replaceAll('\r', ''));
   return { pieces: found, look: current };

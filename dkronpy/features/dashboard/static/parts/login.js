@@ -1,21 +1,24 @@
 // The sign-in form, and signing out. The token is sent in a header, never in an address.
-import { html, useState } from '../lib.js';
+import { html, useEffect, useState } from '../lib.js';
 import { address, authorized, get, post } from '../core/api.js';
 import { useLoad } from '../core/load.js';
-import { locked, signIn, signOut, token, who } from '../core/session.js';
+import { forgetToken, locked, signIn, signOut, token, who } from '../core/session.js';
 import { attempt } from './dialog.js';
 import { Logo } from './page.js';
 
 /** Shown until the server knows who the user is. */
 export function Login() {
   const { data: offer, error } = useLoad((signal) => get('sign-in', {}, { signal }), []);
+  useEffect(() => {
+    document.title = 'dkronpy'; // it may name a job of the last user
+  }, []);
   if (!offer && !error) return null;
   const provider = offer?.provider;
   return html`<main class="login card">
     <div class="row"><${Logo} /><h1>dkronpy</h1></div>
     ${provider ? html`<div class="stack">
       ${who.value?.session && html`<p role="status">Your session has ended.</p>`}
-      <a class="button primary" href=${address(provider.url, { page: location.hash })}>Sign in with ${provider.name}</a>
+      <a class="button primary" href=${address(provider.url, { page: location.hash })} onClick=${forgetToken}>Sign in with ${provider.name}</a>
       <details open=${Boolean(token.value)}><summary>Use a token</summary><${TokenForm} help="For programs, and for people without an account." /></details>
     </div>` : html`<${TokenForm} help="This cluster requires a token. Ask an operator for one." />`}
   </main>`;

@@ -1,6 +1,6 @@
 // Parts that most views share: headings, errors and cards.
 import { html, useEffect } from '../lib.js';
-import { href } from '../core/router.js';
+import { href, route } from '../core/router.js';
 
 /** From this many characters on, the heading may cut off a title. */
 export const LONG_TITLE = 40;
@@ -27,8 +27,14 @@ export function Card({ title, aside, flush, children, className = '' }) {
   </section>`;
 }
 
+/** The address of this view of a job under its new name, or else of the job's page. */
+function renamed(name) {
+  const { path: [view, old, ...rest], query } = route.value;
+  return view === 'jobs' && old ? href([view, name, ...rest], query) : href(['jobs', name]);
+}
+
 export function Failure({ error }) {
-  return html`<div class="error-box" role="alert">${error.message}${error.newName && html`. <a href=${href(['jobs', error.newName])}>Open ${error.newName}</a>`}</div>`;
+  return html`<div class="error-box" role="alert">${error.message}${error.newName && html`. <a href=${renamed(error.newName)}>Open ${error.newName}</a>`}</div>`;
 }
 
 export function Empty({ children }) {

@@ -1,8 +1,13 @@
 // Page navigation for a list whose total is known.
-import { html } from '../lib.js';
+import { html, useEffect } from '../lib.js';
 
-export function Pager({ page, size, total, onPage }) {
+/** If the list is `empty` because it has become too short for this page, it turns to its last one. */
+export function Pager({ page, size, total, empty, onPage }) {
   const pages = Math.max(Math.ceil(total / size), 1);
+  const beyond = empty && total > 0 && page > pages;
+  useEffect(() => {
+    if (beyond) onPage(pages);
+  }, [beyond, page]);
   const from = Math.min((page - 1) * size + 1, total);
   return html`<nav class="pager" aria-label="Pages">
     <span class="grow">${total ? `${from.toLocaleString('en')}–${Math.min(page * size, total).toLocaleString('en')} of ${total.toLocaleString('en')}` : 'none'}</span>

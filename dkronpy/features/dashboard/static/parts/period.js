@@ -1,7 +1,7 @@
 // Chooses the period that a view shows.
 import { html, useState } from '../lib.js';
-import { between, boundsOf, period, PERIODS, setPeriod } from '../core/period.js';
-import { localTime } from '../core/time.js';
+import { between, boundsOf, partsOf, period, PERIODS, setPeriod } from '../core/period.js';
+import { isHere, localTime, placeOf } from '../core/time.js';
 
 const OTHER = 'other';
 
@@ -9,15 +9,18 @@ const OTHER = 'other';
 export function PeriodFilter({ normal = 'Any time' }) {
   const text = PERIODS[period()] === normal ? '' : period();
   const [asking, setAsking] = useState(false);
-  const own = Boolean(text) && !(text in PERIODS);
+  const { name: chosen, zone } = partsOf(text);
+  const own = Boolean(text) && !(chosen in PERIODS);
+  const foreign = !own && text.includes('@') && !isHere(zone); // the link comes from another time zone
   const choose = (event) => {
     const other = event.target.value === OTHER;
     setAsking(other);
     if (!other) setPeriod(event.target.value);
   };
-  return html`<select class="input" aria-label="Time" value=${asking || own ? OTHER : text} onChange=${choose}>
+  return html`<select class="input" aria-label="Time" value=${asking || own ? OTHER : foreign ? text : chosen} onChange=${choose}>
       <option value="">${normal}</option>
       ${Object.entries(PERIODS).filter(([, word]) => word !== normal).map(([name, word]) => html`<option key=${name} value=${name}>${word}</option>`)}
+      ${foreign && html`<option value=${text}>${PERIODS[chosen]} in ${placeOf(zone)}</option>`}
       <option value=${OTHER}>From … to …</option>
     </select>
     ${(asking || own) && html`<${FromTo} text=${text} />`}`;

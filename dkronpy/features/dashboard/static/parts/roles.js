@@ -11,8 +11,9 @@ const pairs = (table) => Object.entries(table ?? {}).map(([key, value]) => `${ke
 export function inWords({ level, jobs = [], owners = [], metadata, output, executors = [], users = [], tags, channels = [], concurrency_groups: groups = [] }) {
   const every = !jobs.length && !owners.length && !pairs(metadata);
   const hidden = output === false || (level === 'viewer' && !output);
+  const limited = hidden || pairs(tags) || [executors, users, channels, groups].some((names) => names.length); // an administrator could lift any limit
   return [
-    every && level === 'admin' ? 'Manages the cluster and' : VERBS[level], every ? 'all jobs' : either(jobs) || 'jobs',
+    every && !limited && level === 'admin' ? 'Manages the cluster and' : VERBS[level], every ? 'all jobs' : either(jobs) || 'jobs',
     owners.length && `of ${either(owners)}`, pairs(metadata) && `with ${pairs(metadata)}`,
     users.length && `as ${either(users)}`, executors.length && `with executor ${either(executors)}`, pairs(tags) && `on nodes with ${pairs(tags)}`,
     groups.length && `in group ${either(groups)}`, channels.length && `that notify ${either(channels)}`,

@@ -15,7 +15,7 @@ function grouped(runs) {
 
 /** `withJob`: show the job's name; `withDelay`: show how late runs started; `zone`: the job's time zone; `find`: what to search for in a run that is opened. */
 export function RunsTable({ runs, withJob = false, withDelay = false, zone = '', find = '' }) {
-  const columns = [['State'], withJob && ['Job'], ['Due'], withDelay && ['Start delay', 'number'], ['Duration', 'number took'], ['Node', 'node'], ['Last line of output, or the reason', 'rest']];
+  const columns = [['State'], withJob && ['Job'], ['Due'], withDelay && ['Start delay', 'number'], ['Duration', 'number took'], ['Node', 'node'], ['Error, last line of output, or reason', 'rest']];
   return html`<div class="scroll"><table class="table as-cards runs">
     <thead><tr>${columns.filter(Boolean).map(([title, className]) => html`<th key=${title} scope="col" class=${className}>${title}</th>`)}</tr></thead>
     ${grouped(runs).map(([key, group]) => html`<tbody key=${key}>${group.map((run) => html`<${Row} key=${run.id} run=${run} last=${group[0]} withJob=${withJob} withDelay=${withDelay} zone=${zone} find=${find} />`)}</tbody>`)}

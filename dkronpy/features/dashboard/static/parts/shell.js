@@ -1,7 +1,6 @@
 // The frame around every view: navigation, cluster-wide notices and the current view.
 import { computed, effect, html, signal, useEffect, useLayoutEffect, useRef } from '../lib.js';
 import { may } from '../core/access.js';
-import { get } from '../core/api.js';
 import { connection, overview } from '../core/live.js';
 import { helping } from '../core/keys.js';
 import { loading, stale, useWaiting } from '../core/load.js';
@@ -9,7 +8,7 @@ import { period } from '../core/period.js';
 import { personOf } from '../core/person.js';
 import { clock, theme } from '../core/prefs.js';
 import { href, route } from '../core/router.js';
-import { locked, token, who } from '../core/session.js';
+import { locked, who } from '../core/session.js';
 import { show } from '../core/time.js';
 import { OpenedDialog, Question, Toasts } from './dialog.js';
 import { Icon } from './icons.js';
@@ -36,12 +35,6 @@ function Loading() {
 }
 
 export function Shell() {
-  useEffect(() => {
-    if (who.value || connection.value === 'lost') return;
-    const asked = token.value;
-    const known = (found) => asked === token.value && (who.value = found);
-    get('whoami').then(known, () => undefined); // a missing token sets `locked`; other errors are retried after reconnecting
-  }, [token.value, connection.value]);
   if (locked.value) return html`<${Login} /><${Loading} />`;
   if (who.value?.roles?.length === 0) return html`<${NoRole} />`;
   return html`<div class="shell">

@@ -58,6 +58,8 @@ export function Silenced({ silence, takenBy }) {
 
 const isMine = (silence) => silence.created_by === myName();
 
+const isSilenced = (job) => silencesOf('jobs', job).some(({ active, taken, nodes, channels }) => active && !taken && !nodes.length && !channels.length);
+
 /** The buttons for a job that is broken or flaps, if the user may run it. `plain` ones only have their icon. */
 export function TakeOrSilence({ job, ...others }) {
   return useMayRun(job) && html`<${UntakenButtons} job=${job} ...${others} />`;
@@ -65,8 +67,9 @@ export function TakeOrSilence({ job, ...others }) {
 
 function UntakenButtons({ job, taken, silenced, plain = false }) {
   const silence = () => askToSilence({ kind: 'jobs', names: [job], troubled: true });
+  const quiet = taken ? isSilenced(job) : silenced; // an acknowledgement counts as a silence, but soon ends
   return html`${!taken && html`<${Button} icon="person" word="Acknowledge" name=${job} plain=${plain} onClick=${() => take(job)} />`}
-    ${!silenced && html`<${Button} icon="bell-off" word="Silence" name=${job} plain=${plain} onClick=${silence} />`}`;
+    ${!quiet && html`<${Button} icon="bell-off" word="Silence" name=${job} plain=${plain} onClick=${silence} />`}`;
 }
 
 /** The user hands their own failure over, and takes that of others over. */
@@ -79,7 +82,8 @@ function PassButton({ silence, trouble }) {
 /** What somebody who may run a broken job can do about it. `silence` covers it or is null, and `trouble` describes it in a line. */
 export function FailureButtons({ job, silence, trouble }) {
   if (!silence?.taken) return html`<${UntakenButtons} job=${job} silenced=${silence !== null} />`;
-  return html`<${PassButton} silence=${silence} trouble=${trouble} />${isMine(silence) && html`<${EndButton} silence=${silence} />`}`;
+  return html`<${PassButton} silence=${silence} trouble=${trouble} />${isMine(silence) && html`<${EndButton} silence=${silence} />`}
+    <${UntakenButtons} job=${job} taken />`;
 }
 
 /** `kind` is nodes or channels. That concerns all jobs, so the user must be allowed to run them all. */
@@ -105,7 +109,7 @@ function EndButton({ silence }) {
 
 // ---- Lists
 
-/** The silences that name this node or channel, or a pattern that fits it. `kind` is nodes or channels. */
+/** The silences that name this job, node or channel, or a pattern that fits it. `kind` is jobs, nodes or channels. */
 export function silencesOf(kind, name) {
   const fits = (pattern) => new RegExp(`^${pattern.replace(/[^*\w]/g, '\\$&').replace(/\*+/g, '.*')}$`).test(name);
   return (overview.value?.silences ?? []).filter((silence) => silence[kind].some(fits));

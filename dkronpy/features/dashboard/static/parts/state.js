@@ -23,12 +23,12 @@ export const isOpen = (state) => OPEN.includes(state);
 export const toneOf = (state) => STATES[state]?.tone ?? 'quiet';
 export const wordOf = (state) => STATES[state]?.word ?? state;
 
-/** Skipped because no node matched; counts as missed. */
-const NO_NODE = { ...STATES.skipped, tone: 'warn', icon: 'alert' };
+/** A fire that is skipped for one of these reasons should have run, so it counts as missed. */
+const MISSED_REASONS = ['no_target', 'too_many_targets', 'outside_window', 'not_wanted', 'no_report', 'missing_data'];
 
 /** A shadow, or one of its fires. */
 const SHADOW = { word: 'Shadow', tone: 'quiet', icon: 'shadow' };
-const SKIPS = { no_target: NO_NODE, shadow: SHADOW };
+const SKIPS = { ...Object.fromEntries(MISSED_REASONS.map((reason) => [reason, STATES.missed])), shadow: SHADOW };
 
 /** The results of checks. */
 const CHECKS = {

@@ -1,11 +1,11 @@
 // Who did or tried what, and from where, newest first.
-import { html, useState } from '../lib.js';
+import { html } from '../lib.js';
 import { get } from '../core/api.js';
 import { useEvents } from '../core/live.js';
 import { useLoad, useThrottled } from '../core/load.js';
 import { limitsOf, period } from '../core/period.js';
 import { byPerson, personOf, recordedName } from '../core/person.js';
-import { href, route } from '../core/router.js';
+import { href, route, setQuery } from '../core/router.js';
 import { relative, show } from '../core/time.js';
 import { Dialog, openDialog } from '../parts/dialog.js';
 import { Difference } from '../parts/difference.js';
@@ -45,8 +45,8 @@ const KINDS = {
 };
 
 export function Activity() {
-  const { by = '', from = '', action = '', kind = '', name = '' } = route.value.query;
-  const [limit, setLimit] = useState(FIRST);
+  const { by = '', from = '', action = '', kind = '', name = '', older } = route.value.query;
+  const limit = older ? MOST : FIRST;
   const { data, error, reload } = useLoad(
     (signal) => get('activity', { by: recordedName(by), from, action, kind, name, ...limitsOf(period()), limit }, { signal }),
     [by, from, action, kind, name, period(), limit],
@@ -64,7 +64,7 @@ export function Activity() {
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">
       ${data.length ? html`<${Acts} acts=${data} />` : html`<${Empty}>No matching activity.<//>`}
-      ${data.length === limit && html`<p class="pager">${limit < MOST ? html`<button type="button" class="button" onClick=${() => setLimit(MOST)}>Show older activity</button>`
+      ${data.length === limit && html`<p class="pager">${limit < MOST ? html`<button type="button" class="button" onClick=${() => setQuery({ older: 'true' })}>Show older activity</button>`
         : 'Choose a time to see older activity.'}</p>`}
     <//>`}`;
 }

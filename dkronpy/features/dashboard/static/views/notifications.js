@@ -1,5 +1,5 @@
 // The channels, the silences, and what was sent.
-import { html, useState } from '../lib.js';
+import { html } from '../lib.js';
 import { may } from '../core/access.js';
 import { get } from '../core/api.js';
 import { overview, useEvents } from '../core/live.js';
@@ -20,8 +20,8 @@ const ALL = 500;
 const NAMED = 6;
 
 export function Notifications() {
-  const { job = '', channel = '' } = route.value.query;
-  const [limit, setLimit] = useState(FIRST);
+  const { job = '', channel = '', older } = route.value.query;
+  const limit = older ? ALL : FIRST;
   const channels = useLoad((signal) => get('channels', {}, { signal }), []);
   const sent = useLoad((signal) => get('notifications', { job, channel, limit, ...limitsOf(period()) }, { signal }), [job, channel, limit, period()]);
   const soon = useThrottled(() => {
@@ -43,7 +43,7 @@ export function Notifications() {
           <${PeriodFilter} />
           <${Choice} name="channel" label="Channel" choices=${[['', 'All channels'], ...names.map((name) => [name, name])]} /></div>
         <${Card} title="" flush>${sent.data && html`<${Messages} messages=${sent.data} />`}
-        ${sent.data?.length === limit && limit < ALL && html`<div class="pager"><button type="button" class="button" onClick=${() => setLimit(ALL)}>Show older messages</button></div>`}<//>
+        ${sent.data?.length === limit && limit < ALL && html`<div class="pager"><button type="button" class="button" onClick=${() => setQuery({ older: 'true' })}>Show older messages</button></div>`}<//>
       </section>
     </div>`;
 }

@@ -3,6 +3,7 @@ import { html, useEffect, useRef } from '../../lib.js';
 import { ask, get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { go, href } from '../../core/router.js';
+import { who } from '../../core/session.js';
 import { KINDS } from '../../parts/channel-kinds.js';
 import { confirmDeletion, jobsWith } from '../../parts/deleting.js';
 import { attempt } from '../../parts/dialog.js';
@@ -115,6 +116,7 @@ function Form({ name, opened, start, chosen, others }) {
           ${kinds.map(([one, { offer }]) => html`<label key=${one} class="mode"><input type="radio" name="kind" value=${one}
             checked=${kind === one} onChange=${() => turn(one)} /><span>${offer}</span></label>`)}</fieldset>
         <div class="fields">
+          ${who.value?.public_url === '' && html`<p class="field wide muted">Messages have no link to the dashboard until the servers are started with <code class="nowrap">--public-url</code>.</p>`}
           ${inputs.map((input, place) => html`<${Entered} key=${input.path} form=${form} input=${input} first=${place === 0} has=${has} notifiers=${notifiers} />`)}
           ${notice && html`<p class="field wide tone-warn" role="status">${notice}.</p>`}
         </div>

@@ -17,7 +17,7 @@ const LEVELS = {
   viewer: ['Viewer', 'Sees jobs, their runs and why they ran.'],
   runner: ['Runner', 'Also sees output, runs jobs and ends runs.'],
   editor: ['Editor', 'Also creates, changes and deletes jobs. With a role for all jobs, also calendars, groups and channels.'],
-  admin: ['Administrator', 'Also manages the cluster, roles and tokens, if the role is for all jobs.'],
+  admin: ['Administrator', 'Also manages the cluster, roles and tokens, if the role is for all jobs, shows their output and has no limits.'],
 };
 const BLANK = { name: '', description: '', level: 'viewer', jobs: [], owners: [], metadata: {}, output: null, executors: [], users: [], tags: {}, channels: [], concurrency_groups: [], groups: [] };
 const ROLE = { noun: 'role', definitionOf: (role) => without(role, ['built_in', 'updated_at', 'updated_by']) };

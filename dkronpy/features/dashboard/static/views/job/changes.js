@@ -4,7 +4,7 @@ import { ask, get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { personOf } from '../../core/person.js';
 import { go, href } from '../../core/router.js';
-import { relative, show } from '../../core/time.js';
+import { ms, relative, show } from '../../core/time.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { attempt, Dialog, toast } from '../../parts/dialog.js';
 import { undelete } from '../../parts/job-actions.js';
@@ -17,6 +17,7 @@ const ITSELF = 'ephemeral';
 /** Without a `job`, the error `missing` says so. */
 export function JobChanges({ job, name = job.name, missing, beat, allows }) {
   const { data, error } = useLoad((signal) => get(jobPath(name, 'changes'), {}, { signal }), [name, job?.updated_at]);
+  const renames = useRenames(job);
   const [chosen, choose] = useState(null);
   const kept = missing && html`<${KeptRuns} name=${name} beat=${beat} />`;
   const { data: deleted } = useLoad((/** @type {AbortSignal} */ signal) => (missing ? get('deleted-jobs', { name }, { signal }) : Promise.resolve([])), [name, Boolean(missing)]);
@@ -25,19 +26,29 @@ export function JobChanges({ job, name = job.name, missing, beat, allows }) {
   if (!data) return null;
   const zone = job?.timezone;
   return html`<div class="stack">
+    ${renames.error && html`<${Failure} error=${renames.error} />`}
     ${missing && (data[0]?.by === ITSELF ? html`<p>This job has succeeded and deleted itself.</p>${kept}` : html`<p>This job was deleted.</p>`)}
     <p class="small"><a href=${href(['activity'], { name, kind: 'run' })}>Who ran it, and who ended its runs</a></p>
-    ${data.map((one, index) => html`<${Card} key=${one.at} title="${one.action[0].toUpperCase()}${one.action.slice(1)} by ${personOf(one.by)}" aside="${show(one.at, 'full', zone)}, ${relative(one.at)}">
+    ${[...data, ...renames.data ?? []].sort((a, b) => ms(b.at) - ms(a.at)).map((one) => html`<${Card} key=${one.action + one.at} title="${one.action[0].toUpperCase()}${one.action.slice(1)} by ${personOf(one.by)}" aside="${show(one.at, 'full', zone)}, ${relative(one.at)}">
       <div class="stack">
+        ${one.action === 'renamed' && html`<p>${one.detail.replace(/^from/, 'From')}.</p>`}
         ${one.action === 'changed' && (Object.keys(one.changes).length ? html`<${Difference} changes=${one.changes} />` : html`<p class="muted">The definition stayed the same.</p>`)}
         ${one.job && html`<div class="row version">
           <details><summary>Whole definition</summary><pre tabindex="0">${JSON.stringify(one.job, null, 2)}</pre></details>
-          ${allows('edit') && index > 0 && html`<button type="button" class="button" onClick=${() => choose(one)}>Bring back this version…</button>`}
+          ${allows('edit') && one !== data[0] && html`<button type="button" class="button" onClick=${() => choose(one)}>Bring back this version…</button>`}
         </div>`}
       </div>
     <//>`)}
     ${chosen && html`<${BringBack} name=${name} version=${chosen} now=${data[0].job} zone=${zone} onClose=${() => choose(null)} />`}
   </div>`;
+}
+
+/** A rename makes no new version, so only the audit log has it: once under each of the two names. */
+function useRenames(job) {
+  return useLoad(async (signal) => {
+    const acts = job ? await get('activity', { name: job.name, action: 'renamed', since: job.created_at }, { signal }) : [];
+    return acts.filter(({ name, detail }) => detail.endsWith(` to ${name}`));
+  }, [job?.name]);
 }
 
 /** @param {{job: {name: string, deleted_at: string, deleted_by: string, expires_at: string}, allows: (need: string) => boolean}} props */

@@ -2,9 +2,10 @@
 import { html } from '../../lib.js';
 import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { clock } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { targetWords } from '../../core/targets.js';
-import { relative, span, homeOf } from '../../core/time.js';
+import { homeOf, inZone, relative, show, span, VIEWER } from '../../core/time.js';
 import { Command, scriptOf, TITLES } from '../../parts/command.js';
 import { Fires } from '../../parts/fires.js';
 import { ScheduleText } from '../../parts/jobs-table.js';
@@ -69,14 +70,24 @@ function JobFacts({ job }) {
   const details = Object.fromEntries(Object.entries(job.metadata ?? {}).filter(([, value]) => !addressIn(value)));
   const elsewhere = job.executor === 'external';
   const fires = job.schedules.length > 0 || !['', '@manually'].includes(job.schedule);
+  const { env, env_file: file, cwd, su, timeout } = job.executor_config ?? {};
+  const code = (text) => text && html`<code>${text}</code>`;
+  const moment = (time) => time && show(time, 'full', job.timezone) + (clock.value === 'viewer' ? inZone(VIEWER, homeOf(job)) : '');
+  const variables = variablesIn(env);
   return html`<${Facts} facts=${[
     ['Title', job.displayname.length > LONG_TITLE && job.displayname],
     ['Schedule', html`<${ScheduleText} job=${job} />`],
     ['Time zone', job.timezone || (fires && `${homeOf(job)}, the cluster’s`)],
+    ['Not before', moment(job.starts_at)],
+    ['Not after', moment(job.expires_at)],
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
     ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : job.executor !== 'shell' && job.executor],
     [TITLES[job.executor] ?? 'Options', !elsewhere && !scriptOf(job) && html`<${Command} job=${job} />`],
-    ['Variables from', job.executor_config?.env_file && html`<code>${job.executor_config.env_file}</code>`],
+    ['Directory', code(cwd)],
+    ['User', su],
+    ['Variables', variables ? Object.keys(variables).length > 0 && pairs(variables) : code(env)],
+    ['Variables from', code(file)],
+    ['Timeout', /^[\d.]+$/.test(timeout) ? `${timeout}s` : timeout],
     ['Runs on', !elsewhere && (job.tags || job.every_node ? targetWords(job.tags) : 'any one node')],
     ['Overlap', !elsewhere && OVERLAPS[job.concurrency || 'allow']],
     ['Groups', job.concurrency_groups.length > 0 && html`<a href=${href(['groups'])}>${job.concurrency_groups.join(', ')}</a>`],
@@ -93,6 +104,15 @@ function JobFacts({ job }) {
     ['Failed', tally(job.error_count, job.last_error)],
     ['Didn’t run', tally(job.missed_count, job.last_missed)],
   ]} />`;
+}
+
+/** A job's variables by name; null unless they are written as JSON. */
+function variablesIn(env) {
+  try {
+    return Object.fromEntries(Object.entries(JSON.parse(env)).map(([name, value]) => [name, value?.secret ? `{{secret: ${value.secret}}}` : value]));
+  } catch {
+    return null;
+  }
 }
 
 function catchUpWords({ policy, window }) {

@@ -43,7 +43,7 @@ export function JobList({ filters, onShown }) {
     ${data && html`<${Card} flush title="">
       ${data.jobs.length ? html`<${JobsTable} jobs=${data.jobs} recent=${recent.data ?? {}} told=${told.data ?? {}} wordsOf=${wordsOf} sort=${sort} order=${order}
           marked=${marked} onMark=${setMarked} />` : html`<${Empty}>${Object.keys(filters).length ? 'No matching jobs.' : 'There are no jobs yet.'}<//>`}
-      <${Pager} page=${number} size=${PAGE} total=${data.total} onPage=${(next) => setQuery({ page: next === 1 ? '' : next })} />
+      <${Pager} page=${number} size=${PAGE} total=${data.total} empty=${!data.jobs.length} onPage=${(next) => setQuery({ page: next === 1 ? '' : next })} />
     <//>`}
     ${marked.size > 0 && html`<${Bulk} names=${[...marked]} shown=${names} total=${data?.total ?? 0} findAll=${() => fetchNames(filters)}
       onSelect=${(selected) => setMarked(new Set(selected))} onDone=${reload} />`}`;

@@ -31,7 +31,7 @@ export function Nodes() {
 
 function ClusterFacts({ state }) {
   const { leader, lag } = state;
-  const scheduling = !leader ? ['stopped', 'bad'] : state.pause.paused ? ['paused', 'warn'] : lag > 0.5 ? [`${span(lag * 1000)} behind`, 'warn'] : ['up to date'];
+  const scheduling = state.store !== 'ok' ? ['not known', 'bad'] : !leader ? ['stopped', 'bad'] : state.pause.paused ? ['paused', 'warn'] : lag > 0.5 ? [`${span(lag * 1000)} behind`, 'warn'] : ['up to date'];
   const facts = [
     ['Scheduling', ...scheduling],
     ['Leader', leader ?? 'none', !leader && 'bad'],

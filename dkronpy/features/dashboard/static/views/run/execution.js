@@ -5,7 +5,7 @@ import { get, jobPath, post } from '../../core/api.js';
 import { overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { personOf } from '../../core/person.js';
-import { replace } from '../../core/router.js';
+import { redirect } from '../../core/router.js';
 import { OutputPanel } from '../../output/panel.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
@@ -45,7 +45,7 @@ export function Execution({ job: name, run: runId, id }) {
   });
   const run = data && (data.executions.find((one) => one.id === id) ?? data.executions[0]);
   useEffect(() => {
-    if (run && run.id !== id) replace(['jobs', name, 'executions', run.id]); // a run that waited has another id once it has a node
+    if (run && run.id !== id) redirect(['jobs', name, 'executions', run.id]); // a run that waited has another id once it has a node
   }, [run?.id]);
   const job = current.data;
   const isGone = current.error?.status === 404; // a trial has no job, and a run goes on when its job is deleted

@@ -3,6 +3,7 @@ import { html, useMemo } from '../../lib.js';
 import { align, withoutNoise } from '../../core/alignment.js';
 import { ask, jobPath } from '../../core/api.js';
 import { route, setQuery } from '../../core/router.js';
+import { ms } from '../../core/time.js';
 import { plainText } from '../../output/ansi.js';
 import { isOpen } from '../../parts/state.js';
 import { AlignedLines, countLines, exactly } from '../../parts/text-difference.js';
@@ -12,7 +13,10 @@ const LINES = 10_000;
 
 const linesOf = (text) => (text ? text.replace(/\n$/, '').split('\n') : []);
 
-/** {lines, gap}: the end of an execution's output without colours, and what it lacks, as the end of a sentence; '' if it is whole. */
+/**
+ * {lines, gap, period}: the end of an execution's output without colours; what it lacks, as the end of a sentence, or '' if it is
+ * whole; and the times (ms) at which the execution was decided and has ended.
+ */
 export async function fetchOutput(run, signal) {
   let [offset, start, size, bytes] = [-BYTES];
   do { // an answer ends where bytes are missing
@@ -30,13 +34,13 @@ export async function fetchOutput(run, signal) {
   else if (start > 0 || all.length > LINES) gap = `is too long to compare. This is ${end}`;
   else if (isOpen(run.state)) gap = 'is still being written';
   else if (size < run.output_size) gap = 'lacks its end';
-  return { lines, gap };
+  return { lines, gap, period: [ms(run.decided_at ?? run.started_at), ms(run.finished_at ?? Date.now())] };
 }
 
 /** `outputs`: two results of `fetchOutput`. `titles` name their runs. */
 export function Outputs({ outputs, titles }) {
   const exact = route.value.query.noise === 'show';
-  const keyOf = exact ? exactly : withoutNoise;
+  const keyOf = exact ? exactly : (text) => withoutNoise(text, outputs.map(({ period }) => period));
   const { rows, rough } = useMemo(() => align(outputs[0].lines, outputs[1].lines, keyOf), [outputs, exact]);
   const remarks = [
     ...outputs.map(({ gap }, side) => gap && `The output of ${titles[side]} ${gap}.`),

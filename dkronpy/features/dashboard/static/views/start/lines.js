@@ -1,7 +1,7 @@
 // The lines of a pasted crontab: the jobs to choose from, the lines that can't become jobs, and what works differently.
 import { html } from '../../lib.js';
 import { href } from '../../core/router.js';
-import { show } from '../../core/time.js';
+import { homeOf, inZone, show, VIEWER, zoneOf } from '../../core/time.js';
 import { Card } from '../../parts/page.js';
 
 export const jobsInWords = (count) => (count === 1 ? '1 job' : `${count} jobs`);
@@ -30,7 +30,7 @@ function Line({ line, name, chosen, onTick, onName }) {
       aria-invalid=${errors.some(({ field }) => field === 'name') ? 'true' : undefined} aria-describedby=${errors.length ? `line-${number}-fault` : undefined}
       onInput=${(event) => onName(event.target.value)} />
     <div>
-      <p>${atBoot(line) ? 'When the machine starts' : line.description}</p>
+      <p>${atBoot(line) ? 'When the machine starts' : line.description + (/\d:\d\d/.test(line.description) ? inZone(homeOf(job)) : '')}</p>
       <p class="small muted">${atBoot(line) ? 'Here it would only run on request: leave it with cron.' : html`<${NextFires} line=${line} />`}</p>
     </div>
     <div>
@@ -44,7 +44,7 @@ function Line({ line, name, chosen, onTick, onName }) {
 
 function NextFires({ line: { fires, description, job } }) {
   if (!fires.length) return description && 'It never runs.';
-  return fires.map(({ time }, index) => html`${index ? ' · ' : 'Next: '}<span class="nowrap">${show(time, 'short', job.timezone ?? '')}</span>`);
+  return fires.map(({ time }, index) => html`${index ? ' · ' : `Next${zoneOf(job.timezone ?? '') === VIEWER ? inZone(VIEWER, homeOf(job)) : ''}: `}<span class="nowrap">${show(time, 'short', job.timezone ?? '')}</span>`);
 }
 
 export function Unread({ lines }) {

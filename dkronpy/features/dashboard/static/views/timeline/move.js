@@ -4,7 +4,7 @@ import { useAccess } from '../../core/access.js';
 import { ask, jobPath, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href, route, setQuery } from '../../core/router.js';
-import { dayKey, localTime, ms, show } from '../../core/time.js';
+import { dayKey, homeOf, inZone, localTime, ms, show, VIEWER } from '../../core/time.js';
 import { counted } from '../../core/words.js';
 import { attempt } from '../../parts/dialog.js';
 import { ChangedRuns } from '../editor/whatif.js';
@@ -66,10 +66,11 @@ export function MovePanel({ answer, onSaved }) {
     setWrongTime('');
     setQuery({ schedule: target.value, to: '' });
   };
+  const here = job ? inZone(VIEWER, homeOf(job)) : '';
   const at = dayKey(to) === dayKey(fire) ? `at ${show(to, 'minute')}` : `on ${show(to, 'short')}`;
-  const title = schedule ? `What if ${name} had this schedule?` : to === ms(fire) ? `Move ${name}` : `What if ${name} ran ${at}?`;
+  const title = schedule ? `What if ${name} had this schedule?` : to === ms(fire) ? `Move ${name}` : `What if ${name} ran ${at}${here}?`;
   const fields = html`
-    <label>Time<input class="input" type="datetime-local" name="to" defaultValue=${localTime(to, 16)} aria-invalid=${wrongTime ? 'true' : undefined}
+    <label>Time${here}<input class="input" type="datetime-local" name="to" defaultValue=${localTime(to, 16)} aria-invalid=${wrongTime ? 'true' : undefined}
       ref=${wrongTime ? undefined : following(localTime(to, 16))} onInput=${setTime} /></label>
     ${job?.schedules.length > 0 ? allows?.('edit') && html`<a href=${href(['edit', name])}>Edit its schedules</a>`
       : html`<label>Schedule<input class="input mono" name="schedule" spellcheck=${false} autocomplete="off" autocapitalize="off" onInput=${setSchedule} onBlur=${() => setEmptied(false)}
@@ -77,7 +78,7 @@ export function MovePanel({ answer, onSaved }) {
   const actions = html`<button type="button" class="button" onClick=${discard}>Discard</button>
     ${allows?.('edit') && html`<button type="button" class="button primary" disabled=${!(job && changes && answer.fresh) || Boolean(wrongTime) || emptied} onClick=${save}>${job?.source ? 'Detach and save' : 'Save'}</button>`}`;
   return html`<${Panel} title=${title} fields=${fields} actions=${actions} answer=${answer} fault=${wrongTime}>
-    ${answer.data && html`<p><strong>${answer.data.description}</strong>${job?.timezone && html` <span class="muted">${job.timezone}</span>`}</p>`}
+    ${answer.data && html`<p><strong>${answer.data.description}</strong>${job && (job.timezone || here) && html` <span class="muted">${homeOf(job)}</span>`}</p>`}
     ${answer.data && !changes && html`<p class="muted">Nothing changes yet. Drag the bar, press ← or → on its row, or type a time or a schedule.</p>`}
     ${changes && html`<${Overlaps} name=${name} ...${answer.data} />${job && html`<${ChangedRuns} before=${job} timing=${changes} />`}`}
     ${changes && allows && !allows('edit') && html`<p class="muted">Your roles don’t allow you to save this.</p>`}

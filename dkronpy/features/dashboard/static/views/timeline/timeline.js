@@ -54,7 +54,7 @@ export function Timeline() {
         <div class="tl-axis" aria-hidden="true">${data?.by === 'job' && html`<b>usually</b>`}<div ref=${ruler}>${data && html`<${AxisLabels} scale=${scale} />`}</div></div>
         ${data?.rows.length > 0 && html`<${Rows} data=${data} scale=${scale} overlaps=${overlaps.data?.overlaps ?? []} move=${move.data} absence=${absence.data} />`}
         ${data?.rows.length === 0 && html`<${Empty}>${q || job || node || data.total ? 'Nothing matches.' : by === 'group' ? 'No job is in a concurrency group.' : 'There are no jobs yet.'}<//>`}
-        ${(data?.total > ROWS || page > 1) && html`<${Pager} page=${page} size=${ROWS} total=${data?.total ?? 0} onPage=${(other) => setQuery({ page: other })} />`}
+        ${(data?.total > ROWS || page > 1) && html`<${Pager} page=${page} size=${ROWS} total=${data?.total ?? 0} empty=${data?.rows.length === 0} onPage=${(other) => setQuery({ page: other })} />`}
       </section>
       <${Legend} by=${by} />
     </div>
