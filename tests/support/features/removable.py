@@ -9,7 +9,7 @@ from dkronpy.features import FEATURE_NAMES
 
 REMOVABLE = {
     "migration": r"dkron (import|compare|cut-over|give-back|job shadow)\b"
-    r"|/v1/(comparisons|crontab|jobs/[^/]+/(counterpart|take|give-back|switch))\b",
+    r"|/v1/(comparisons|moves|crontab|jobs/[^/]+/(comparison|counterpart|take|give-back|switch))\b",
     "drill": r"(dkron |/v1/)drill\b",
     "replay": r"dkron replay\b",
 }
