@@ -24,8 +24,9 @@ ONE_OF_EACH = ("/jobs?page=150", "/jobs/job-00042", "/runs?status=failed", "/tim
 HOLD_TIMERS = """
 const later = setTimeout;
 window.timers = [];
-window.setTimeout = (action, delay) => (delay >= 1000 ? -timers.push(action) : later(action, delay));
+window.setTimeout = (action, delay) => (delay >= 1000 && delay < 15000 ? -timers.push(action) : later(action, delay));
 """
+"""Holds the pauses between updates, but not the timeout of the event stream."""
 UPDATE = """
 const [times, done] = arguments;
 const newest = () => document.querySelector('.table .name').innerText;

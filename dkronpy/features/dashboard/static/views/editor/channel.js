@@ -116,7 +116,7 @@ function Form({ name, opened, start, chosen, others }) {
           ${kinds.map(([one, { offer }]) => html`<label key=${one} class="mode"><input type="radio" name="kind" value=${one}
             checked=${kind === one} onChange=${() => turn(one)} /><span>${offer}</span></label>`)}</fieldset>
         <div class="fields">
-          ${who.value?.public_url === '' && html`<p class="field wide muted">Messages have no link to the dashboard until the servers are started with <code class="nowrap">--public-url</code>.</p>`}
+          ${who.value?.public_url === '' && html`<p class="field wide muted"><span>Messages have no link to the dashboard until the servers are started with <code class="nowrap">--public-url</code>.</span></p>`}
           ${inputs.map((input, place) => html`<${Entered} key=${input.path} form=${form} input=${input} first=${place === 0} has=${has} notifiers=${notifiers} />`)}
           ${notice && html`<p class="field wide tone-warn" role="status">${notice}.</p>`}
         </div>
