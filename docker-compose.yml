@@ -22,19 +22,16 @@ x-image: &image
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
-x-node: &node
+x-server: &server
   <<: *image
   depends_on:
     cluster-key: {condition: service_completed_successfully}
 
-x-node-environment: &node-environment
+x-server-environment: &server-environment
   DKRON_CONFIG: /cluster/dkron.yml
   DKRON_BIND_ADDR: 0.0.0.0
   DKRON_RETRY_JOIN: server-1,server-2,server-3
   DKRON_RETRY_INTERVAL: 2s
-
-x-server-environment: &server-environment
-  <<: *node-environment
   DKRON_SERVER: "true"
   DKRON_BOOTSTRAP_EXPECT: "3"
   DKRON_HTTP_ADDR: 0.0.0.0:8080
@@ -62,41 +59,59 @@ services:
     volumes: [cluster:/cluster, server-1:/var/lib/dkron]
 
   server-1:
-    <<: *node
+    <<: *server
     hostname: server-1
     environment: *server-environment
     ports: ["127.0.0.1:8080:8080"]
     volumes: [cluster:/cluster:ro, server-1:/var/lib/dkron]
 
   server-2:
-    <<: *node
+    <<: *server
     hostname: server-2
     environment: *server-environment
     ports: ["127.0.0.1:8081:8080"]
     volumes: [cluster:/cluster:ro, server-2:/var/lib/dkron]
 
   server-3:
-    <<: *node
+    <<: *server
     hostname: server-3
     environment: *server-environment
     ports: ["127.0.0.1:8082:8080"]
     volumes: [cluster:/cluster:ro, server-3:/var/lib/dkron]
 
-  agent-1:
-    <<: *node
-    hostname: agent-1
+  # The agents only dial out, each with a key of its own. They never see the volume `cluster`.
+  token-1: &token
+    <<: *image
+    depends_on: [server-1, server-2, server-3]
+    entrypoint: [fetch-join-token]
+    command: [agent-1]
     environment:
-      <<: *node-environment
+      API_URL: http://server-1:8080
+      API_TOKENS_FILE: ${DKRON_HTTP_TOKEN_FILE:-/cluster/tokens}
+      AGENT_URL: http://server-1:6868
       DKRON_TAG: role=worker
+    restart: "no"
+    healthcheck: {disable: true}
     volumes: [cluster:/cluster:ro, agent-1:/var/lib/dkron]
 
-  agent-2:
-    <<: *node
-    hostname: agent-2
-    environment:
-      <<: *node-environment
-      DKRON_TAG: role=worker
+  agent-1:
+    <<: *image
+    hostname: agent-1
+    depends_on:
+      token-1: {condition: service_completed_successfully}
+    volumes: [agent-1:/var/lib/dkron]
+
+  token-2:
+    <<: *token
+    command: [agent-2]
     volumes: [cluster:/cluster:ro, agent-2:/var/lib/dkron]
+
+  agent-2:
+    <<: *image
+    hostname: agent-2
+    depends_on:
+      token-2: {condition: service_completed_successfully}
+    volumes: [agent-2:/var/lib/dkron]
 
 volumes:
   cluster:

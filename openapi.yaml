@@ -3359,18 +3359,30 @@ paths:
       operationId: createJoinCommand
       x-needs: admin
       tags: [cluster]
-      summary: The command line that installs another node as a service, with a new join token instead of the key.
-      description: The token serves any number of machines, until it expires or `DELETE /v1/tokens/{token}` revokes it.
+      summary: The command line that adds a node, with a new join token instead of the key.
+      description: The token works until it expires or `DELETE /v1/tokens/{token}` revokes it.
       requestBody:
         content:
           application/json:
             schema:
               type: object
               properties:
-                agent: {type: boolean, nullable: true, default: false, description: 'For a node that only runs jobs, instead of a server.'}
-                service: {type: boolean, nullable: true, description: 'With false, the answer is that of GET. Default: whether `dkron
-                    service install` set up this server.'}
+                agent: {type: boolean, nullable: true, default: false, description: 'For a node that only runs jobs, instead of a server.
+                    If the cluster has a key, the agent only dials out.'}
+                service: {type: boolean, nullable: true, description: 'Whether the line installs a service. Without that, a node that
+                    gossips gets the answer of GET. Default: whether `dkron service install` set up this server.'}
                 ttl: {type: string, nullable: true, default: 1h, description: 'How long the token works, at most `7d`. Default: `1h`.'}
+                gossip: {type: boolean, nullable: true, default: false, description: 'For an agent that gets the cluster''s key and gossips,
+                    instead of dialling out.'}
+                node: {type: string, nullable: true, description: 'The name of the agent that dials out. Default: any number of machines,
+                    each with an unused name.'}
+                tags:
+                  type: object
+                  additionalProperties: {type: string}
+                  nullable: true
+                  description: The tags of the agents that dial out. They can't set others.
+                url: {type: string, nullable: true, description: 'Where they reach a server''s API or RPC port. Default: `public-url`,
+                    and the RPC ports.'}
               additionalProperties: false
       responses:
         '200':
@@ -3714,6 +3726,7 @@ paths:
       x-needs: admin
       tags: [cluster]
       summary: Remove a node that is gone for good. It counts as left, and a server is removed from an embedded store.
+      description: An agent that dials out is revoked. Any other node still has the cluster's key, and can join again.
       parameters:
       - {$ref: '#/components/parameters/Node'}
       responses:
@@ -3820,6 +3833,33 @@ paths:
             application/problem+json:
               schema: {$ref: '#/components/schemas/Problem'}
         '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/nodes/{node}/revoke:
+    post:
+      operationId: revokeNode
+      x-needs: admin
+      tags: [cluster]
+      summary: End the access of an agent that dials out, and the join token that has enrolled it. This can be repeated.
+      parameters:
+      - {$ref: '#/components/parameters/Node'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RevokedNode'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: The node has the cluster's key instead of its own.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/nodes/{node}/undrain:
     post:
       operationId: undrain
@@ -9092,7 +9132,7 @@ components:
       type: object
       description: A node, with serf's key names and protocol numbers.
       required: [id, Name, Addr, Port, Tags, Status, ProtocolMin, ProtocolMax, ProtocolCur, DelegateMin, DelegateMax, DelegateCur, statusText,
-        drained, limits]
+        drained, limits, connection, away_since]
       properties:
         id: {type: string}
         Name: {type: string}
@@ -9137,6 +9177,12 @@ components:
             commands: {type: integer, nullable: true, description: 'The number of entries in `allow-commands`. They are not shown, because
                 they may contain passwords.'}
           nullable: true
+        connection:
+          type: string
+          enum: [gossip, outbound]
+          description: '`outbound`: it only dials out, with a key of its own. `gossip`: it has the cluster''s key.'
+        away_since: {type: string, format: date-time, nullable: true, description: 'Since when the leader has missed it; null if it is there,
+            or if that is not known.'}
     MemberCounts:
       type: object
       description: The number of nodes. `servers` and `drained` only count those that are alive.
@@ -9256,13 +9302,17 @@ components:
     Node:
       type: object
       description: A node, and the number of its executions.
-      required: [name, address, status, server, leader, version, tags, drained, limits, running, ordered]
+      required: [name, address, status, connection, away_since, server, leader, version, tags, drained, limits, running, ordered]
       properties:
         name: {type: string}
-        address: {type: string, description: Its gossip address.}
+        address: {type: string, description: 'Its gossip address, or the host from which it dials out.'}
         status:
           type: string
           enum: [none, alive, leaving, left, failed]
+        connection:
+          type: string
+          enum: [gossip, outbound]
+        away_since: {type: string, format: date-time, nullable: true}
         server: {type: boolean}
         leader: {type: boolean}
         version: {type: string}
@@ -9316,13 +9366,18 @@ components:
     NodeWithJobs:
       type: object
       description: A node, and the jobs that can run on it.
-      required: [name, address, status, server, leader, version, tags, drained, limits, running, ordered, jobs, jobs_total]
+      required: [name, address, status, connection, away_since, server, leader, version, tags, drained, limits, running, ordered, jobs,
+        jobs_total]
       properties:
         name: {type: string}
-        address: {type: string, description: Its gossip address.}
+        address: {type: string, description: 'Its gossip address, or the host from which it dials out.'}
         status:
           type: string
           enum: [none, alive, leaving, left, failed]
+        connection:
+          type: string
+          enum: [gossip, outbound]
+        away_since: {type: string, format: date-time, nullable: true}
         server: {type: boolean}
         leader: {type: boolean}
         version: {type: string}
@@ -9724,6 +9779,21 @@ components:
             other limits are.'}
         max_output: {type: integer, nullable: true, description: 'The most bytes of an output that the history inside a store keeps, whatever
             the other limits are.'}
+    RevokedNode:
+      type: object
+      description: An agent whose access has ended, and what it was sent before.
+      required: [node, token, secrets, hidden_options]
+      properties:
+        node: {type: string}
+        token: {type: string, description: 'The name of the join token that has enrolled it, which has ended too.'}
+        secrets:
+          type: array
+          items: {type: string}
+          description: The names of the secrets that it was ever sent.
+        hidden_options:
+          type: array
+          items: {type: string}
+          description: The options of executors, such as passwords, whose values it got with its jobs.
     RevokedToken:
       type: object
       description: A revoked token, the links that ended with it, and the access that its holder may still have.

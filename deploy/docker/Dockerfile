@@ -35,7 +35,7 @@ RUN missing="$(command -v tini >/dev/null || echo tini) $(command -v etcd >/dev/
     && install --directory --owner dkron --group dkron --mode 0700 /var/lib/dkron /cluster \
     && ln -s /opt/dkron/bin/dkron /usr/local/bin/dkron
 COPY --from=build /opt/dkron /opt/dkron
-COPY deploy/docker/check-volume deploy/docker/init-cluster /usr/local/bin/
+COPY deploy/docker/check-volume deploy/docker/fetch-join-token deploy/docker/init-cluster /usr/local/bin/
 ENV PATH=/opt/dkron/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     DKRON_DATA_DIR=/var/lib/dkron \
@@ -44,9 +44,11 @@ USER dkron
 WORKDIR /home/dkron
 VOLUME /var/lib/dkron
 EXPOSE 8080 8946 8946/udp 6868 7868
-# Every node responds on its RPC port. For a server, set HEALTH_URL=http://127.0.0.1:8080/readiness, also if its API has TLS,
+# An agent that dials out has no port. Other nodes respond on their RPC port.
+# For a server, set HEALTH_URL=http://127.0.0.1:8080/readiness, also if its API has TLS,
 # but not if it wants certificates from its callers.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \
-    CMD ["python", "-c", "import os, urllib.request; urllib.request.urlopen(os.environ['HEALTH_URL'], timeout=4)"]
+    CMD if [ -d "$DKRON_DATA_DIR/identity" ]; then dkron status --local; \
+    else python -c "import os, urllib.request; urllib.request.urlopen(os.environ['HEALTH_URL'], timeout=4)"; fi
 ENTRYPOINT ["tini", "--", "dkron"]
 CMD ["agent"]

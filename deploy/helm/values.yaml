@@ -66,11 +66,13 @@ servers:
 # One agent runs on each machine. Without agents, the servers run all jobs.
 agents:
   enabled: true
+  # Agents only dial out, each with a key of its own. With true, they get the cluster's key and gossip instead. They also
+  # do that if the API wants certificates from its callers, because they then can't fetch a join token.
+  gossip: false
   # Your own service account. Without it, the chart creates one if `rbac` names a namespace.
   serviceAccountName: ""
   env:
     DKRON_LOG_FORMAT: json
-    DKRON_RETRY_INTERVAL: 5s
     DKRON_TAG: role=worker
   resources:
     requests: {cpu: 100m, memory: 128Mi}

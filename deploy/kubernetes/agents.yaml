@@ -41,6 +41,27 @@ spec:
             capabilities: {drop: [ALL], add: [CHOWN, FOWNER]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/dkron}
+        # Only this container sees the API's token. It leaves a join token for this machine's name in the volume.
+        - name: join-token
+          image: dkronpy
+          resources:
+            requests:
+              cpu: 100m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          command: [fetch-join-token, "$(NODE_NAME)"]
+          env:
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - {name: AGENT_URL, value: "http://dkron-servers:6868"}
+            - {name: API_URL, value: "http://dkron-servers:8080"}
+            - name: API_TOKENS
+              valueFrom: {secretKeyRef: {name: "dkron", key: tokens}}
+            - {name: "DKRON_TAG", value: "role=worker"}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/dkron}
       containers:
         - name: dkron
           image: dkronpy
@@ -48,37 +69,20 @@ spec:
             requests:
               cpu: 100m
               memory: 128Mi
-          args: [agent]
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
-          # Every node answers /hello on its RPC port.
-          startupProbe:
-            httpGet: {path: /hello, port: rpc}
-            periodSeconds: 2
-            failureThreshold: 60
-          livenessProbe:
-            httpGet: {path: /hello, port: rpc}
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
+          args: [agent]
+          # The agent only dials out, so it has no port.
+          readinessProbe:
+            exec: {command: [dkron, status, --local]}
+            periodSeconds: 15
+            timeoutSeconds: 10
           env:
             - name: DKRON_NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: DKRON_BIND_ADDR, value: "0.0.0.0"}
-            - {name: DKRON_ADVERTISE_ADDR, value: "$(POD_IP)"}
-            - {name: DKRON_RETRY_JOIN, value: dkron-servers}
-            - name: DKRON_ENCRYPT
-              valueFrom: {secretKeyRef: {name: "dkron", key: encrypt}}
             - {name: "DKRON_LOG_FORMAT", value: "json"}
-            - {name: "DKRON_RETRY_INTERVAL", value: "5s"}
             - {name: "DKRON_TAG", value: "role=worker"}
-          ports:
-            - {name: gossip-tcp, containerPort: 8946, protocol: TCP}
-            - {name: gossip-udp, containerPort: 8946, protocol: UDP}
-            - {name: rpc, containerPort: 6868}
           volumeMounts:
             - {name: data, mountPath: /var/lib/dkron}
       volumes:

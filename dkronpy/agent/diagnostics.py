@@ -7,7 +7,6 @@ from dkronpy.agent.host_zone import HostZoneMonitor
 from dkronpy.agent.listening import NodeCertificates
 from dkronpy.agent.status import DiskMonitor
 from dkronpy.cluster.node.node import Node
-from dkronpy.cluster.node.reachability import Reachability
 from dkronpy.core.model.faults import Faults, HealthCheck, NodeCheck
 
 CLOSED_PORTS_WARNING = "ports between this node and a server are closed: dkron status --local on its machine names them"
@@ -16,15 +15,16 @@ CLOSED_PORTS_WARNING = "ports between this node and a server are closed: dkron s
 class NodeDiagnostics:
     """Asks the components of a node for their faults."""
 
-    def __init__(self, node: Node, certificates: NodeCertificates, data_dir: Path, reachability: Reachability) -> None:
-        self.reachability = reachability
+    def __init__(self, node: Node, certificates: NodeCertificates, data_dir: Path) -> None:
+        self.closed_ports: Callable[[], list[str]] = list
+        """Describes the ports that are closed between this node and the servers."""
         self._node = node
         self._certificates = certificates
         self._server_faults: Callable[[], Faults] = dict
         self._server_warnings: Callable[[], list[str]] = list
         self._disk = DiskMonitor(data_dir.absolute())
         self._zone = HostZoneMonitor()
-        self.background_tasks = [self._disk.run, self._zone.run, reachability.run]
+        self.background_tasks = [self._disk.run, self._zone.run]
         self.hints: list[str] = []
         """What the settings lack for the cluster that they seem to be meant for."""
         self.invalid_settings: list[str] = []
@@ -115,10 +115,10 @@ class NodeDiagnostics:
     def report(self) -> Faults:
         """Return the faults to report to the servers. They include risks, such as a nearly full disk."""
         probed = {name: check.probe() for name, check in self.checks.items() if isinstance(check, NodeCheck)}
-        return {**self.faults(), **probed, "unreachable": self.reachability.problems()}
+        return {**self.faults(), **probed, "unreachable": self.closed_ports()}
 
     def network_warnings(self) -> list[str]:
-        return [CLOSED_PORTS_WARNING, *self.hints] if self.reachability.problems() else self.hints
+        return [CLOSED_PORTS_WARNING, *self.hints] if self.closed_ports() else self.hints
 
     def warnings(self) -> list[str]:
         """Return warnings about coming faults. They leave out details, because reading them needs no permission."""

@@ -6,6 +6,8 @@ import logging
 import sys
 from collections.abc import Callable
 from contextlib import AsyncExitStack
+from dataclasses import replace
+from functools import partial
 
 from dkronpy.agent import startup
 from dkronpy.agent.agent import Agent
@@ -54,16 +56,33 @@ def _load_agent_class(settings: Settings) -> type[Agent]:
         from dkronpy.agent.server.agent import ServerAgent
 
         return ServerAgent
+    if settings.dials_out:
+        from dkronpy.agent.dialling import DiallingAgent as Worker
+    else:
+        from dkronpy.agent.gossiping import GossipingAgent as Worker
     if settings.statsd_addr or settings.dog_statsd_addr:
         from dkronpy.agent.metrics import AgentWithMetrics
 
-        return AgentWithMetrics
-    return Agent
+        return type("WorkerWithMetrics", (AgentWithMetrics, Worker), {})
+    return Worker
 
 
 async def _run(settings: Settings, reload: Callable[[], LoadedSettings], had_sighup: Callable[[], bool]) -> int:
+    agent_class = _load_agent_class(settings)
+    if settings.dials_out:
+        from dkronpy.agent.dialling import ensure_enrolled
+
+        name = await ensure_enrolled(settings)
+        settings = settings.with_values(node_name=name)
+        reload = partial(_reload_as, name, reload)
+        logs.configure(settings.log_level, settings.log_format, name)
     async with AsyncExitStack() as stack:
         session = await stack.enter_async_context(open_session())
-        agent = _load_agent_class(settings)(settings, reload, had_sighup, session)
+        agent = agent_class(settings, reload, had_sighup, session)
         await agent.start(stack)
         return await agent.serve()
+
+
+def _reload_as(name: str, reload: Callable[[], LoadedSettings]) -> LoadedSettings:
+    loaded = reload()
+    return replace(loaded, settings=loaded.settings.with_values(node_name=name))

@@ -15,6 +15,8 @@ LAG_PROBE_SECONDS: Final = 0.25
 
 
 class AgentWithMetrics(Agent):
+    """Put this before the class that connects the agent."""
+
     def __post_init__(self) -> None:
         super().__post_init__()
         settings = self.settings

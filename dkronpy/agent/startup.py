@@ -1,4 +1,4 @@
-"""Prepares a starting node's process, data directory, ports, limits and tags, and joins the cluster."""
+"""Prepares a starting node's process, data directory, ports, limits and tags."""
 
 import asyncio
 import errno
@@ -15,19 +15,13 @@ from typing import IO, Final
 
 from dkronpy import __version__
 from dkronpy.cluster.config import HostPort, Settings
-from dkronpy.cluster.config.settings import GOSSIP_PORT
-from dkronpy.cluster.discovery.providers import GossipEndpoint
-from dkronpy.cluster.discovery.search import ProviderSearch, announce
-from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.cluster.gossip.serf.members import TagsError, encode_tags
 from dkronpy.core.model.faults import StartError
+from dkronpy.core.model.nodes.enrolment import DEFAULT_TAGS
 from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED_BYTES, NodeLimits
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, PROTOCOL_LEVEL, PROTOCOL_TAG
-from dkronpy.core.values.units import SECOND
-from dkronpy.util.backoff import Backoff
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.net.sockets import bind_socket
-from dkronpy.util.tasks import start_critical_task
 from dkronpy.util.threads import DaemonThreadPool
 
 log = logging.getLogger(__name__)
@@ -206,10 +200,14 @@ def _read_user_name() -> str:
 # ---- The tags that describe a node to the cluster. Gossip limits their total size.
 
 
+def list_configured_tags(settings: Settings) -> dict[str, str]:
+    return DEFAULT_TAGS | {"region": settings.region, "dc": settings.datacenter} | settings.tags
+
+
 def build_tags(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
     """Return this node's tags. Executors that don't fit are left out. Some tags exist twice, because old and new
     versions of Dkron name them differently. The user's tags can't override the tags that identify the node."""
-    configurable = {"role": "dkron", "region": settings.region, "dc": settings.datacenter} | settings.tags
+    configurable = list_configured_tags(settings)
     fixed = {
         "node": settings.node_name,
         "server": str(settings.server).lower(),
@@ -247,51 +245,3 @@ def _fits_in_gossip(tags: dict[str, str]) -> bool:
     except TagsError:
         return False
     return True
-
-
-# ---- Joining the cluster. Nodes are often started together, so the first retries come soon, later ones at
-# `retry-interval`.
-
-_PEER_START_SECONDS: Final = 60.0
-"""For how long other nodes may be absent because they were started at about the same time."""
-_FIRST_JOIN_DELAY_SECONDS: Final = 0.5
-
-
-async def join_cluster(gossip: Gossip, settings: Settings) -> None:
-    """Try the addresses in the setting `join` once, and those in `retry-join` until a node responds. With mDNS, a
-    server also announces itself until cancelled. Raises a group with StartError after `retry-max` attempts."""
-    interval = settings.retry_interval / SECOND
-    async with asyncio.TaskGroup() as group:
-        for lookup in settings.lookups:
-            if settings.server and lookup.provider == "mdns":
-                endpoint = GossipEndpoint(*gossip.address)
-                start_critical_task(group, announce(lookup, settings.node_name, endpoint, interval), "mDNS")
-        if settings.join:
-            await gossip.join([(address.host, address.port) for address in settings.join])
-        if settings.retry_join:
-            await _retry_join(gossip, settings, interval)
-
-
-async def _retry_join(gossip: Gossip, settings: Settings, interval: float) -> None:
-    """Retry until another node is reached. All attempts within one `interval` count as one, so that the quick first
-    retries don't use up `retry-max`."""
-    configured = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, HostPort)]
-    searches = [ProviderSearch(lookup) for lookup in settings.lookups]
-    clock = asyncio.get_running_loop().time
-    peers_expected_by = clock() + _PEER_START_SECONDS
-    attempts = 0
-    counted_at = float("-inf")
-    backoff = Backoff(_FIRST_JOIN_DELAY_SECONDS, interval)
-    while True:
-        results = await asyncio.gather(*(search.find_endpoints() for search in searches))
-        discovered = [(host, port or settings.bind_port or GOSSIP_PORT) for result in results for host, port in result]
-        answered = await gossip.join([*configured, *discovered], early=clock() < peers_expected_by)
-        # The response may come from this node itself, under another address, so a second live member is required.
-        if answered and sum(member.is_alive for member in gossip.members()) > 1:
-            return
-        if clock() - counted_at >= interval:
-            attempts += 1
-            counted_at = clock()
-        if attempts == settings.retry_max:
-            raise StartError(f"could not join any node in {attempts} attempts: check retry-join and the network")
-        await asyncio.sleep(backoff.next_delay())

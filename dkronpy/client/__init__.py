@@ -98,6 +98,7 @@ __all__ = [
     "Renamed",
     "Rerun",
     "Retention",
+    "RevokedNode",
     "Role",
     "RunResult",
     "SavedView",

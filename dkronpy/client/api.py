@@ -783,16 +783,29 @@ class Client:
         """Remove a node that is gone for good. A server loses its membership of an embedded store."""
         self._request("DELETE", f"/v1/nodes/{_escape(node)}")
 
+    def revoke_node(self, node: str) -> shapes.RevokedNode:
+        """End the access of an agent that dials out, and return which secrets it was sent."""
+        return self._request("POST", f"/v1/nodes/{_escape(node)}/revoke")
+
     def join_command(self, *, agent: bool = False) -> shapes.JoinCommand:
         """Return how to start another server, or an `agent` that only runs jobs. It includes the cluster's key."""
         return self._request("GET", "/v1/join-command", query={"agent": "true"} if agent else {})
 
     def create_join_command(
-        self, *, agent: bool = False, service: bool | None = None, ttl: str = ""
+        self,
+        *,
+        agent: bool = False,
+        service: bool | None = None,
+        ttl: str = "",
+        gossip: bool = False,
+        node: str = "",
+        tags: Mapping[str, str] | None = None,
+        url: str = "",
     ) -> shapes.JoinCommand:
-        """Return how to install another node as a `service`, with a join token that works for `ttl`, such as `1h`.
-        By default, a server that `dkron service install` has not set up answers as for `join_command`."""
-        body = {"agent": agent, "service": service, **({"ttl": ttl} if ttl else {})}
+        """Return how to start another node, or to install it as a `service`, with a join token that works for `ttl`,
+        such as `1h`. Without `gossip`, an `agent` only dials out, to `url`, and gets the name `node` and the `tags`."""
+        optional = {"ttl": ttl, "gossip": gossip, "node": node, "tags": dict(tags or {}), "url": url}
+        body = {"agent": agent, "service": service, **{name: value for name, value in optional.items() if value}}
         return self._request("POST", "/v1/join-command", body=body)
 
     def untagged(self) -> shapes.Untagged:

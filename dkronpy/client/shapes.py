@@ -944,6 +944,11 @@ class Member(TypedDict):
     """When and by whom it was drained; null if it is not drained."""
     limits: dict[str, Any] | None
     """What the node's settings allow to run there; null if it has no limits, or is too old to report them."""
+    connection: str
+    """`outbound`: it only dials out, with a key of its own. `gossip`: it has the cluster's key. Values: `gossip`,
+    `outbound`."""
+    away_since: str | None
+    """Since when the leader has missed it; null if it is there, or if that is not known."""
 
 
 class Move(TypedDict):
@@ -1152,6 +1157,18 @@ class Retention(TypedDict):
     """The most runs of a job that the history inside a store keeps, whatever the other limits are."""
     max_output: int | None
     """The most bytes of an output that the history inside a store keeps, whatever the other limits are."""
+
+
+class RevokedNode(TypedDict):
+    """An agent whose access has ended, and what it was sent before."""
+
+    node: str
+    token: str
+    """The name of the join token that has enrolled it, which has ended too."""
+    secrets: list[str]
+    """The names of the secrets that it was ever sent."""
+    hidden_options: list[str]
+    """The options of executors, such as passwords, whose values it got with its jobs."""
 
 
 class Role(TypedDict):

@@ -80,7 +80,14 @@ def test_an_existing_secret_replaces_the_generated_one() -> None:
     objects = render("existingSecret: mine")
     assert "Secret/dkron" not in objects
     assert pod(objects["StatefulSet/dkron-server"])["volumes"][0]["secret"]["secretName"] == "mine"
-    assert variables(objects["DaemonSet/dkron-agent"])["DKRON_ENCRYPT"]["secretKeyRef"]["name"] == "mine"
+    assert variables(objects["StatefulSet/dkron-server"])["DKRON_ENCRYPT"]["secretKeyRef"]["name"] == "mine"
+
+
+def test_agents_only_get_the_key_if_they_gossip() -> None:
+    (container,) = pod(render("existingSecret: mine")["DaemonSet/dkron-agent"])["containers"]
+    assert "mine" not in str(container)
+    assert "ports" not in container
+    assert "DKRON_ENCRYPT" in variables(render("agents: {gossip: true}")["DaemonSet/dkron-agent"])
 
 
 def test_variables_become_text_or_references() -> None:

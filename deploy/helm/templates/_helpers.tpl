@@ -90,6 +90,13 @@ resources: {{- toYaml .node.resources | nindent 2 }}
     - {name: data, mountPath: /var/lib/dkron}
 {{- end }}
 
+{{- define "dkron.unprivilegedContainer" -}}
+{{ include "dkron.container" . }}
+securityContext:
+  allowPrivilegeEscalation: false
+  capabilities: {drop: [ALL]}
+{{- end }}
+
 {{- define "dkron.nodeContainer" -}}
 {{ include "dkron.container" . }}
 args: [agent]
@@ -121,7 +128,12 @@ livenessProbe:
 - {name: DKRON_RPC_KEY_FILE, value: /etc/dkron-rpc-tls/tls.key}
 - {name: DKRON_RPC_CA_FILE, value: /etc/dkron-rpc-tls/ca.crt}
 {{- end }}
-{{- range $name, $value := .node.env }}
+{{- include "dkron.variables" .node.env }}
+{{- end }}
+
+{{/* The items of a list of variables, each on a new line. It takes a dictionary. */}}
+{{- define "dkron.variables" -}}
+{{- range $name, $value := . }}
 {{- if kindIs "map" $value }}
 - {name: {{ quote $name }}, valueFrom: {{ toJson $value }}}
 {{- else }}

@@ -26,7 +26,7 @@
   "HTTP_(CERT|KEY)_FILE" "tls.httpSecret"
   "RPC_(CERT|KEY|CA)_FILE" "tls.rpcSecret"
   "METRICS_ADDR(_JOBS)?" "metrics"
-  "NODE_NAME|DATA_DIR|RETRY_JOIN|RPC_PORT|(BIND|ADVERTISE|HTTP)_ADDR" "its pods and Services"
+  "NODE_NAME|DATA_DIR|RETRY_JOIN|JOIN_TOKEN|RPC_PORT|(BIND|ADVERTISE|HTTP)_ADDR" "its pods and Services"
 }}
 {{- range $kind := list "servers" "agents" }}
 {{- range $variable, $_ := (get $.Values $kind).env }}

@@ -11,6 +11,7 @@ from aiohttp import ClientSession, web
 from dkronpy import __version__
 from dkronpy.agent import leaving, startup
 from dkronpy.agent.agent import BackgroundTask
+from dkronpy.agent.gossiping import GossipingAgent
 from dkronpy.agent.listening import NodeCertificates, listen
 from dkronpy.agent.metrics import AgentWithMetrics
 from dkronpy.agent.server.context import ServerContext
@@ -24,6 +25,7 @@ from dkronpy.api.cluster.waiting import waiting_app
 from dkronpy.cluster.config import LoadedSettings
 from dkronpy.cluster.replication.data_directory import Membership, ReplicationError
 from dkronpy.cluster.replication.diagnostics import ClusterView
+from dkronpy.cluster.rpc.app import AGENTS_PATH
 from dkronpy.cluster.rpc.dialer import Dialer, open_session
 from dkronpy.core.model import cluster_zone
 from dkronpy.core.model.faults import StartError
@@ -46,10 +48,10 @@ MAX_READY_DELAY_SECONDS = 10.0
 that starts the servers one after another would hang."""
 
 
-class ServerAgent(AgentWithMetrics):
+class ServerAgent(AgentWithMetrics, GossipingAgent):
     """Starts and stops the components of a server. It also implements the API's view of the cluster."""
 
-    _EXPLAINED_ERRORS = (*AgentWithMetrics._EXPLAINED_ERRORS, ForeignValueError, ReplicationError)
+    _EXPLAINED_ERRORS = (*GossipingAgent._EXPLAINED_ERRORS, ForeignValueError, ReplicationError)
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -69,6 +71,7 @@ class ServerAgent(AgentWithMetrics):
             self._publish_tags,
             self._make_dialer(self.session),
             self._diagnostics,
+            self._reachability,
         )
         self._server = Server(context)
         self._replication = self._server.replication
@@ -87,7 +90,8 @@ class ServerAgent(AgentWithMetrics):
 
     def members(self) -> Sequence[Member]:
         """Return every known member, including those that are not dkronpy nodes."""
-        return self._server.add_limits(self._reachability.with_steady_status(self._gossip.members()))
+        peers = self._reachability.with_steady_status(self._gossip.members())
+        return self._server.add_limits(self._server.directory.add_to(peers))
 
     def leader(self) -> str | None:
         return self.settings.node_name if self.is_leader() else self._server.leader()
@@ -161,6 +165,7 @@ class ServerAgent(AgentWithMetrics):
         freeze_and_enable_gc()
         leading = start_critical_task(group, server.candidacy.run(), "leading", may_end=self._stop.is_set)
         api = server.build_api(services)
+        api.router.add_get(AGENTS_PATH, server.gateway.handle)
         await listen(listeners, api, settings.http_host, settings.http_port, self._api_tls, decompress=True)
         if (address := settings.metrics_addr) is not None:
             metrics = metrics_app(self._metrics, jobs=settings.metrics_addr_jobs)

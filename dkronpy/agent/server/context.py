@@ -9,6 +9,7 @@ from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import Gossip
 from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.cluster.node.node import Node
+from dkronpy.cluster.node.reachability import Reachability
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes.member import Member
 
@@ -18,6 +19,7 @@ class ServerContext(NamedTuple):
     settings: Callable[[], Settings]
     node: Node
     nodes: Callable[[], Sequence[Member]]
+    """Returns the nodes that gossip."""
     all_members: Callable[[], Sequence[Member]]
     """Returns the dkronpy nodes, and also other programs that take part in gossip."""
     members_changed: asyncio.Event
@@ -27,3 +29,4 @@ class ServerContext(NamedTuple):
     publish_tags: Callable[[], None]
     dialer: Dialer
     diagnostics: NodeDiagnostics
+    reachability: Reachability

@@ -17,20 +17,25 @@ from dkronpy.agent.server.risks import ServerRisks
 from dkronpy.agent.server.storage import ServerStorage
 from dkronpy.agent.zones import ClusterZoneKeeper
 from dkronpy.api.app import create_application
+from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.services import ApiCluster, Services
 from dkronpy.api.cluster.join_grants import JoinGranter
+from dkronpy.cluster.dialling.directory import AgentDirectory, keep_revocations
+from dkronpy.cluster.dialling.gateway import AgentGateway
+from dkronpy.cluster.dialling.hub import AgentHub
 from dkronpy.cluster.election import election
 from dkronpy.cluster.election.claims import ClaimPolicy
 from dkronpy.cluster.leader.failure_log import FailureLog
 from dkronpy.cluster.leader.resources import FireSuspension, LeaderResources
+from dkronpy.cluster.leader.sessions import NodeClocks, NodeSessions
 from dkronpy.cluster.leader.succession import TimelineKeeper
 from dkronpy.cluster.leader.term import LeaderTerm
 from dkronpy.cluster.metrics.gauges import ClusterGauges
 from dkronpy.cluster.replication.history import history as replicated
 from dkronpy.cluster.replication.server import ReplicationDependencies
 from dkronpy.cluster.rpc import join_token
-from dkronpy.cluster.rpc.app import Handler
+from dkronpy.cluster.rpc.app import AGENTS_PATH, Handler
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.records import Epoch
@@ -43,7 +48,7 @@ class Server:
 
     def __init__(self, context: ServerContext) -> None:
         self._context = context
-        nodes = context.nodes
+        nodes = self._list_nodes
         metrics = context.metrics
         gossip = context.gossip
         diagnostics = context.diagnostics
@@ -65,10 +70,19 @@ class Server:
         self.mirror = storage.mirror
         self.replication = storage.replication
         self.job_json = JobJsonCache(self.mirror, time.time_ns)
-        steady = diagnostics.reachability.with_steady_status
+        self.directory = AgentDirectory(storage.catalog, context.members_changed.set)
+        self.gateway = AgentGateway(
+            context.name,
+            context.dialer,
+            gossip.keys,
+            context.nodes,
+            self.leader,
+            lambda request: client_address(request, context.settings()),
+        )
+        steady = context.reachability.with_steady_status
         gauges = ClusterGauges(self.is_leader, self.mirror, lambda: steady(nodes()), self._node_offsets, time.time_ns)
         metrics.registry.register(gauges)
-        self._zone = ClusterZoneKeeper(context.name, self.mirror, storage.catalog.zones, nodes)
+        self._zone = ClusterZoneKeeper(context.name, self.mirror, storage.catalog.zones, context.nodes)
         self._failure_log = FailureLog()
         self._rng = random.Random()
         self._term: LeaderTerm | None = None
@@ -103,7 +117,7 @@ class Server:
             all_faults=diagnostics.report,
             clock_offsets=self._node_offsets,
             failing_store_members=storage.list_failing_members,
-            closed_ports=diagnostics.reachability.others.closed,
+            closed_ports=context.reachability.others.closed,
         )
         self.features = host.build(FEATURES)
         # A feature can put all scheduling on hold, as a standby cluster does.
@@ -150,7 +164,8 @@ class Server:
         electing = election.handler(context.name, keys, self.candidacy.on_message)
         granter = JoinGranter(context.settings, context.nodes, keys, self.mirror, self._storage.catalog, time.time_ns)
         features = {path: handler for feature in self.features for path, handler in feature.rpc_handlers.items()}
-        return {election.PATH: electing, join_token.PATH: granter.handle, **features, **self._storage.rpc_handlers()}
+        joining = {join_token.PATH: granter.handle, AGENTS_PATH: self.gateway.handle}
+        return {election.PATH: electing, **joining, **features, **self._storage.rpc_handlers()}
 
     # ---- Reactions to changes of the embedded store.
 
@@ -170,10 +185,15 @@ class Server:
         self._storage.update_transaction_limit()
         self.candidacy.begin_elections()
 
+    def _list_nodes(self) -> Sequence[Member]:
+        return self.directory.add_to(self._context.nodes())
+
     def _list_targets(self) -> Sequence[Member]:
         """Return the nodes that may get runs from this server."""
         nodes = self._context.nodes()
-        return nodes if self.replication is None else self.replication.filter_schedulable_nodes(nodes)
+        return self.directory.add_to(
+            nodes if self.replication is None else self.replication.filter_schedulable_nodes(nodes)
+        )
 
     # ---- leading
 
@@ -211,8 +231,15 @@ class Server:
             take_timeline=self._timeline_keeper.take,
         )
         store = None if self.replication is None else self.replication.context.membership.store_id
+
+        async def serve_agents(sessions: NodeSessions, clocks: NodeClocks) -> None:
+            await self.gateway.lead(
+                AgentHub(resources.catalog, context.settings, context.nodes, sessions, clocks, store)
+            )
+
+        keys = context.gossip.keys
         self._term = LeaderTerm(
-            resources, epoch, context.node, context.dialer, context.gossip.keys, context.members_changed, store
+            resources, epoch, context.node, context.dialer, keys, context.members_changed, store, serve_agents
         )
         return self._term
 
@@ -277,11 +304,14 @@ class Server:
             faults=issues,
             warnings=warnings,
             stale_since=lambda: None if self.mirror.healthy else self.mirror.last_change,
-            closed_ports=self._context.diagnostics.reachability.others.closed,
+            closed_ports=self._context.reachability.others.closed,
         )
+
+    async def _keep_revocations(self) -> None:
+        await keep_revocations(self._storage.catalog, self._context.settings().data_dir / "revoked-nodes.json")
 
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         """Return the tasks that run until the server stops, whether it leads or not."""
         feature_tasks = [task for feature in self.features for task in feature.tasks]
-        own_tasks = self._clock.run, self._zone.run, self._risks.run, self._timeline_keeper.run
+        own_tasks = self._clock.run, self._zone.run, self._risks.run, self._timeline_keeper.run, self._keep_revocations
         return [*self._storage.background_tasks(), *own_tasks, *feature_tasks]

@@ -24,6 +24,7 @@ from dkronpy.core.planner.results.counters import usual_duration
 from dkronpy.core.values.document import writable_fields
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, TimeNs
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.history.contract import StoredOutput
 
@@ -419,6 +420,9 @@ class ToldSchema(msgspec.Struct, frozen=True):
 # ---- Members of the cluster, and its pause.
 
 
+Connection = Literal["gossip", "outbound"]
+
+
 class MemberSchema(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """A node, with serf's key names and protocol numbers."""
 
@@ -439,6 +443,10 @@ class MemberSchema(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """When and by whom it was drained; null if it is not drained."""
     limits: NodeLimitsSchema | None
     """What the node's settings allow to run there; null if it has no limits, or is too old to report them."""
+    connection: Connection
+    """`outbound`: it only dials out, with a key of its own. `gossip`: it has the cluster's key."""
+    away_since: Timestamp | None
+    """Since when the leader has missed it; null if it is there, or if that is not known."""
 
 
 class NodeLimitsSchema(msgspec.Struct, frozen=True, gc=False):
@@ -470,7 +478,20 @@ def describe_drain(drain: Versioned[Drain] | None) -> DrainSchema | None:
     return None if drain is None else DrainSchema(format_rfc3339(drain.value.since), drain.value.by)
 
 
-def describe_member(member: Member, drain: Versioned[Drain] | None) -> MemberSchema:
+def describe_connection(member: Member) -> Connection:
+    return "outbound" if member.dials_out else "gossip"
+
+
+def describe_absence(member: Member, mirror: Mirror) -> Timestamp | None:
+    if member.is_alive:
+        return None
+    if member.dials_out:
+        return time_or_null(mirror.table(mirror.keys.enrolment)[member.name].value.presence.away_since)
+    known = mirror.get(mirror.keys.roster, member.name)
+    return None if known is None else time_or_null(known.value.away_since)
+
+
+def describe_member(member: Member, mirror: Mirror) -> MemberSchema:
     return MemberSchema(
         id=member.name,
         Name=member.name,
@@ -479,8 +500,10 @@ def describe_member(member: Member, drain: Versioned[Drain] | None) -> MemberSch
         Tags=member.tags,
         Status=member.status.value,
         statusText=member.status.name.lower(),
-        drained=describe_drain(drain),
+        drained=describe_drain(mirror.drains.get(member.name)),
         limits=describe_limits(member.limits),
+        connection=describe_connection(member),
+        away_since=describe_absence(member, mirror),
     )
 
 

@@ -8,6 +8,7 @@ import secrets
 import shlex
 import shutil
 import socket
+import ssl
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -32,20 +33,33 @@ from dkronpy.cluster.config.settings import (
     has_default,
     is_secret,
 )
+from dkronpy.cluster.config.values import parse_web_address
+from dkronpy.cluster.dialling.authority import create_authority
+from dkronpy.cluster.dialling.tunnel import fingerprint
 from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE
-from dkronpy.cluster.rpc.join_token import AGENT_NAME_PREFIX, SERVER_NAME_PREFIX, JoinGrant, JoinToken
+from dkronpy.cluster.rpc.join_token import (
+    AGENT_NAME_PREFIX,
+    OUTBOUND_NAME_PREFIX,
+    SERVER_NAME_PREFIX,
+    JoinGrant,
+    JoinToken,
+    list_server_urls,
+)
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
-from dkronpy.core.model.auth.credentials import derive_join_secret
+from dkronpy.core.model.auth.credentials import SIGNATURE_BYTES, TokenRecord, derive_join_secret, hash_enrolment_secret
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.enrolment import is_reserved_tag
+from dkronpy.core.model.nodes.member import NODE_NAME_PATTERN, Member
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Duration
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, SECOND, UNLIMITED_AGE_OR_SIZE, format_duration, format_size
+from dkronpy.storage.catalog.writers.secrets import NoKeyError
 from dkronpy.util.net.sockets import ALL_INTERFACES, ALL_IPV4, bind_socket
 
 SERVICE_VARIABLE: Final = "DKRONPY_SERVICE"
 """The units of `dkron service install` set it to `system` or `user`."""
+_MAX_TAG_CHARS: Final = 512
 
 
 class JoinSpec(Document, frozen=True):
@@ -54,8 +68,27 @@ class JoinSpec(Document, frozen=True):
     agent: bool = False
     service: bool | None = None
     ttl: Duration = HOUR
+    gossip: bool = False
+    node: str = ""
+    tags: dict[str, str] = msgspec.field(default_factory=dict[str, str])
+    url: str = ""
+
+    @property
+    def has_terms(self) -> bool:
+        """Whether it has fields that only apply to an agent that dials out."""
+        return bool(self.node or self.tags or self.url)
 
     def check(self) -> None:
+        if self.has_terms and (self.gossip or not self.agent):
+            raise ValueError("node, tags and url are for an agent that dials out: add agent, and leave out gossip")
+        if self.node and not NODE_NAME_PATTERN.fullmatch(self.node):
+            raise ValueError("node must be 1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores")
+        if reserved := [name for name in self.tags if is_reserved_tag(name)]:
+            raise ValueError(f"tags: the cluster sets {reserved[0][:80]} itself: choose another name")
+        text = "".join(f"{name}={value}," for name, value in self.tags.items())
+        if "" in self.tags or len(text) > _MAX_TAG_CHARS or not text.isprintable():
+            raise ValueError(f"tags need names, and may have {_MAX_TAG_CHARS} printable characters in all")
+        parse_web_address(self.url)
         if not SECOND <= self.ttl <= 7 * DAY:
             raise ValueError("ttl must be between 1s and 7d")
 
@@ -107,17 +140,30 @@ class JoiningRoutes(ContextResource, tag="cluster"):
     async def create_join_command(
         self, request: Request, spec: Annotated[JoinSpec, InBody()]
     ) -> JsonResponse[JoinCommandSchema]:
-        """The command line that installs another node as a service, with a new join token instead of the key.
+        """The command line that adds a node, with a new join token instead of the key.
 
-        The token serves any number of machines, until it expires or `DELETE /v1/tokens/{token}` revokes it.
+        The token works until it expires or `DELETE /v1/tokens/{token}` revokes it.
 
-        agent: For a node that only runs jobs, instead of a server.
-        service: With false, the answer is that of GET. Default: whether `dkron service install` set up this server.
+        agent: For a node that only runs jobs, instead of a server. If the cluster has a key, the agent only dials out.
+        service: Whether the line installs a service. Without that, a node that gossips gets the answer of GET.
+            Default: whether `dkron service install` set up this server.
+        gossip: For an agent that gets the cluster's key and gossips, instead of dialling out.
+        node: The name of the agent that dials out. Default: any number of machines, each with an unused name.
+        tags: The tags of the agents that dial out. They can't set others.
+        url: Where they reach a server's API or RPC port. Default: `public-url`, and the RPC ports.
         ttl: How long the token works, at most `7d`. Default: `1h`.
         200: The command line, and what else the node needs."""
         settings = self._settings()
         installed_as = os.environ.get(SERVICE_VARIABLE)
-        if spec.service is False or not (spec.service or installed_as):
+        is_service = bool(installed_as) if spec.service is None else spec.service
+        install = ["service", "install", *(["--user"] if installed_as == "user" else [])]
+        is_remote_agent = spec.agent and settings.encrypt and not settings.advertise_addr.is_loopback
+        if spec.has_terms or (is_remote_agent and not spec.gossip):
+            options, notes = await self._issue_outbound_token(spec, by=author_of(request))
+            command = CommandLineSchema({}, [*(install if is_service else ["agent"]), *options])
+            join = JoinCommandSchema(command, False, notes, msgspec.UNSET)
+            return respond(request, join, headers={"Cache-Control": "no-store"})
+        if not is_service:
             return await self.join_command(request, spec.agent)
         if settings.advertise_addr.is_loopback:
             fix = "give it a key and --bind-addr 0.0.0.0, or use --no-service for a node on the same machine"
@@ -130,9 +176,7 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         else:
             options = join.command.arguments[1:]
             note = "The line has no token, because the cluster has no key: anybody can join. Set encrypt on every node."
-        command = CommandLineSchema(
-            {}, ["service", "install", *(["--user"] if installed_as == "user" else []), *options]
-        )
+        command = CommandLineSchema({}, [*install, *options])
         join = msgspec.structs.replace(join, command=command, notes=[note, *join.notes])
         return respond(request, join, headers={"Cache-Control": "no-store"})
 
@@ -145,9 +189,31 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         addresses = [settings.advertise_rpc_addr, *(node.tags["rpc_addr"] for node in others)]
         token = JoinToken(name, derive_join_secret(base64.b64decode(key), name, record), addresses)
         options = [*([] if spec.agent else ["--server"]), "--join-token", token.to_text()]
-        note = f"The token serves any number of machines until {format_rfc3339(record.expires // SECOND * SECOND)}."
-        note += f" To end it earlier: dkron token revoke {name}"
-        return options + _SettingFlags(settings, _RPC_TLS_SETTINGS).arguments, note
+        return options + _SettingFlags(settings, _RPC_TLS_SETTINGS).arguments, _describe_token(name, record)
+
+    async def _issue_outbound_token(self, spec: JoinSpec, *, by: str) -> tuple[list[str], list[str]]:
+        """Store a new token for agents that dial out. Return the options that use it, and notes about it."""
+        settings = self._settings()
+        if not settings.encrypt:
+            raise HttpError(409, "agents can only dial in if the cluster has a key: start the servers with --encrypt")
+        servers = _living_servers(nodes_of(self._cluster))
+        if old := [server.name for server in servers if server.protocol_level < 2]:
+            raise HttpError(409, f"agents can't dial in at {', '.join(old)}: upgrade the servers, or use --gossip")
+        try:
+            is_in_use = bool(self._catalog.enrolments.list_valid())
+            certificate = await self._catalog.authority.ensure(create_authority, is_in_use=is_in_use, by=by)
+        except NoKeyError:
+            fix = "add it with dkron keyring install, or revoke all agents that dial out"
+            raise HttpError(409, f"the servers' certificate needs a former key of the cluster: {fix}") from None
+        name = OUTBOUND_NAME_PREFIX + secrets.token_hex(4)
+        secret = secrets.token_bytes(SIGNATURE_BYTES)
+        digest = hash_enrolment_secret(secret)
+        draft = TokenRecord(digest, (), 0, by, self._now() + spec.ttl, node=spec.node, tags=spec.tags)
+        record = await self._catalog.tokens.add(name, draft)
+        urls = [parse_web_address(spec.url)] if spec.url else list_server_urls(settings.public_url, servers)
+        token = JoinToken(name, secret, urls, fingerprint(ssl.PEM_cert_to_DER_cert(certificate)), spec.node)
+        notes = [_describe_token(name, record), f"The machine needs no open port. It must reach {' or '.join(urls)}."]
+        return ["--join-token", token.to_text(), *_SettingFlags(settings, _RESTRICTIONS).arguments], notes
 
     async def _find_primary_key(self) -> str:
         """Return the key with which the nodes encrypt, which need not be the configured one; "" if there is none."""
@@ -162,11 +228,17 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         return in_use[0]
 
 
+def _describe_token(name: str, record: TokenRecord) -> str:
+    machines = f"the machine {record.node}" if record.node else "any number of machines"
+    until = format_rfc3339(record.expires // SECOND * SECOND)
+    return f"The token serves {machines} until {until}. To end it earlier: dkron token revoke {name}"
+
+
 # ---- A new server gets every setting that differs from its default, except the computed and the per-node settings.
 
 _COMPUTED_SETTINGS: Final = {
     *("server", "encrypt", "data-dir", "bind-addr", "advertise-addr", "advertise-rpc-port"),
-    *("join", "retry-join", "bootstrap-expect"),
+    *("join", "retry-join", "join-token", "bootstrap-expect"),
 }
 """Settings that are worked out for each command line."""
 _PER_NODE_SETTINGS: Final = {
@@ -174,14 +246,8 @@ _PER_NODE_SETTINGS: Final = {
     *("job-dir", "job-dir-remove", "job-user", "trigger-dir", "log-level", "log-format"),
 }
 _RPC_TLS_SETTINGS: Final = ("rpc-cert-file", "rpc-key-file", "rpc-ca-file", "rpc-tls-optional")
-_AGENT_SETTINGS: Final = {
-    "profile",
-    "allow-unencrypted",
-    "allow-su",
-    "allow-executors",
-    "allow-commands",
-    *_RPC_TLS_SETTINGS,
-}
+_RESTRICTIONS: Final = ("allow-su", "allow-executors", "allow-commands")
+_AGENT_SETTINGS: Final = {"profile", "allow-unencrypted", *_RESTRICTIONS, *_RPC_TLS_SETTINGS}
 """The only settings that a node gets if it is not a server."""
 _CERTIFICATE_SETTINGS: Final = frozenset({"http-cert-file", "http-key-file", "rpc-cert-file", "rpc-key-file"})
 """Files of which each node has its own."""

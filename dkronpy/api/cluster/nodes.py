@@ -12,7 +12,17 @@ from dkronpy.api.base.parameters import ExistingNode, PathText
 from dkronpy.api.base.query import QueryEntries, QueryText, integer, with_default
 from dkronpy.api.base.responses import HttpError
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.schemas import DrainSchema, NodeLimitsSchema, StatusText, describe_drain, describe_limits
+from dkronpy.api.base.schemas import (
+    Connection,
+    DrainSchema,
+    NodeLimitsSchema,
+    StatusText,
+    Timestamp,
+    describe_absence,
+    describe_connection,
+    describe_drain,
+    describe_limits,
+)
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.cluster.config.keys import did_you_mean
 from dkronpy.core.model.auth.roles import Permission
@@ -35,8 +45,10 @@ class NodeSchema(msgspec.Struct, frozen=True, gc=False):
 
     name: str
     address: str
-    """Its gossip address."""
+    """Its gossip address, or the host from which it dials out."""
     status: StatusText
+    connection: Connection
+    away_since: Timestamp | None
     server: bool
     leader: bool
     version: str
@@ -93,7 +105,9 @@ class NodeRoutes(ContextResource, tag="cluster"):
         return [
             NodeSchema(
                 name=member.name,
-                address=join_host_port(member.addr, member.port),
+                address=member.addr if member.dials_out else join_host_port(member.addr, member.port),
+                connection=describe_connection(member),
+                away_since=describe_absence(member, self._mirror),
                 status=member.status.name.lower(),
                 server=member.is_server,
                 leader=member.name == leader,

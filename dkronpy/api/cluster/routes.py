@@ -84,7 +84,7 @@ class PeerSchema(msgspec.Struct, frozen=True):
 
 class ClusterRoutes(ContextResource, tag="cluster"):
     def _describe(self, member: Member) -> MemberSchema:
-        return describe_member(member, self._mirror.drains.get(member.name))
+        return describe_member(member, self._mirror)
 
     @route("GET /", Permission.SIGN_IN)
     async def root(self, request: Request) -> _IndexOrRedirect:
@@ -194,6 +194,9 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         200: The node has agreed to leave.
         409: The node is not running, or does not answer."""
         own = member.name == self._settings().node_name
+        if member.dials_out:
+            fix = "stop its agent, or end its access with dkron node revoke"
+            raise responses.HttpError(409, f"{member.name} only dials out: {fix}")
         if not (own or (member.is_alive and "rpc_addr" in member.tags)):
             fix = "if it is gone, use dkron cluster remove"
             raise responses.HttpError(409, f"{member.name} is not a running node: {fix}")

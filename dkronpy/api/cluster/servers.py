@@ -1,4 +1,4 @@
-"""The routes that list the servers of the embedded etcd, and remove nodes that are gone for good."""
+"""The routes that list the servers of the embedded etcd, and remove or revoke nodes that are gone for good."""
 
 from typing import Literal
 
@@ -51,6 +51,18 @@ class ClusterStoreSchema(msgspec.Struct, frozen=True):
     """How often the cluster was recovered or restored."""
 
 
+class RevokedNodeSchema(msgspec.Struct, frozen=True):
+    """An agent whose access has ended, and what it was sent before."""
+
+    node: str
+    token: str
+    """The name of the join token that has enrolled it, which has ended too."""
+    secrets: list[str]
+    """The names of the secrets that it was ever sent."""
+    hidden_options: list[str]
+    """The options of executors, such as passwords, whose values it got with its jobs."""
+
+
 class ServerRoutes(ContextResource, tag="cluster"):
     @route("GET /v1/store", Permission.VIEW_ALL)
     async def store(self, request: Request) -> ClusterStoreSchema:
@@ -61,10 +73,15 @@ class ServerRoutes(ContextResource, tag="cluster"):
     async def remove_node(self, request: Request, name: PathText) -> None:
         """Remove a node that is gone for good. It counts as left, and a server is removed from an embedded store.
 
+        An agent that dials out is revoked. Any other node still has the cluster's key, and can join again.
+
         node: The node's name."""
         member = next((member for member in self._cluster.members() if member.name == name), None)
         if member is not None and member.status is MemberStatus.ALIVE:
             raise HttpError(409, f"{name} counts as alive: stop it first; if it has just failed, try again in 10 s")
+        if member is not None and member.dials_out:
+            await self._revoke(name, by=author_of(request))
+            return
         if member is None and name not in [each.name for each in self._cluster.store_members()[0].seats]:
             raise HttpError(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
         try:
@@ -72,6 +89,27 @@ class ServerRoutes(ContextResource, tag="cluster"):
         except ReplicationError as error:
             raise HttpError(409, str(error)) from error
         self._auditor.record(author_of(request), AuditAction.DELETED, ObjectKind.NODE, name)
+
+    @route("POST /v1/nodes/{node}/revoke", Permission.ADMIN, errors=[409, 503, 507])
+    async def revoke_node(self, request: Request, name: PathText) -> RevokedNodeSchema:
+        """End the access of an agent that dials out, and the join token that has enrolled it. This can be repeated.
+
+        node: The node's name.
+        409: The node has the cluster's key instead of its own."""
+        peer = next((one for one in self._cluster.members() if one.name == name and not one.dials_out), None)
+        if peer is not None and not self._catalog.enrolments.find(name):
+            fix = "cut it off, change the key with dkron keyring, and then change all secrets"
+            raise HttpError(409, f"{name} has the cluster's key, which can't be revoked for one node: {fix}")
+        return await self._revoke(name, by=author_of(request))
+
+    async def _revoke(self, name: str, *, by: str) -> RevokedNodeSchema:
+        enrolment = await self._catalog.enrolments.revoke(name, by=by)
+        if enrolment is None:
+            raise HttpError(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
+        await self._catalog.tokens.revoke(enrolment.token, by=by)
+        options = [secret.strip("()") for secret in enrolment.secrets if secret.startswith("(")]
+        secrets = [secret for secret in enrolment.secrets if not secret.startswith("(")]
+        return RevokedNodeSchema(name, enrolment.token, secrets, options)
 
 
 def describe_store(services: Services) -> ClusterStoreSchema:

@@ -14,6 +14,8 @@ from dkronpy.cli.cluster.members import (
     add_rpc_addr_option,
     can_connect_to,
     connect_to_server,
+    describe_absence,
+    describe_address,
     describe_limits,
     describe_member_role,
     describe_tags,
@@ -26,7 +28,6 @@ from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.cli.cluster.servers import warn_if_quorum_lost
 from dkronpy.client import DEFAULT_URL, Refused, Unavailable, Unreachable, Untrusted
 from dkronpy.features.alerts.commands.silences import describe_silences
-from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
@@ -208,8 +209,9 @@ def list_members(context: CommandContext, _arguments: Namespace) -> None:
     leader = context.client.health()[1].get("leader_name")
     listing = Listing(
         Column("NAME", "Name", keep_whole=True),
-        Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), drop_rank=2),
+        Column("ADDRESS", describe_address, drop_rank=2),
         Column("STATUS", "statusText", style=state_style),
+        *([Column("AWAY SINCE", describe_absence, drop_rank=3)] if any(map(describe_absence, members)) else []),
         Column("ROLE", lambda member: describe_member_role(member, leader), drop_rank=1),
         Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), drop_rank=4),
         Column("TAGS", describe_tags, drop_rank=1, min_width=30),

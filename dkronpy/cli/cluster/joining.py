@@ -14,7 +14,7 @@ from urllib.parse import unquote
 
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
 from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
@@ -33,19 +33,27 @@ def add_commands_to(cluster: CommandParser) -> None:
     join.details = (
         "Run the printed command on the new machine. It contains a join token or the cluster's key, so keep it "
         "secret. Anything else that the new node needs is listed on standard error.\n"
-        "A join token works for any number of machines, until it expires, you revoke it with `dkron token revoke`, or "
-        "the current key is removed. On shared machines, pass it in DKRON_JOIN_TOKEN.\n"
+        "An agent only dials out, and gets a key of its own. Its token fixes its tags, and with --node its name.\n"
+        "Without --node, a join token works for any number of machines, until it expires or you revoke it with "
+        "`dkron token revoke`. On shared machines, pass it in DKRON_JOIN_TOKEN.\n"
         "If the cluster only listens on loopback, the command starts a node on the same machine.\n"
         "If the cluster has one node, and jobs that run on every node only for lack of tags, you are asked where they "
         "should run; without a terminal, --untagged is required."
     )
-    join.examples = ["dkron cluster join-command", "dkron cluster join-command --agent --untagged one"]
+    join.examples = [
+        "dkron cluster join-command",
+        "dkron cluster join-command --agent --untagged one",
+        "dkron cluster join-command --agent --node shop-7 --tag role=shop --url https://cron.example.com",
+    ]
     add_flag(join, "--agent", "add a node that only runs jobs, instead of a server")
+    join.add_argument("--node", default="", metavar="NAME", help="the agent's name (default: its unused host name)")
+    add_pairs(join, "--tag", "a tag of the agent", "NAME=VALUE")
+    join.add_argument("--url", default="", help="where the agent reaches a server (default: public-url, or RPC ports)")
+    add_flag(join, "--gossip", "give the agent the cluster's key and let it gossip, instead of dialling out")
     join.add_argument(
         "--service",
         action=BooleanOptionalAction,
-        help="print `dkron service install` with a join token instead of `dkron agent` with the key "
-        "(default: the way the server was set up)",
+        help="print `dkron service install` instead of `dkron agent` (default: the way the server was set up)",
     )
     join.add_argument(
         "--ttl", default="", metavar="DURATION", help="the token's lifetime, up to 7d (default: 1h); implies --service"
@@ -71,11 +79,19 @@ def add_commands_to(cluster: CommandParser) -> None:
 
 
 def print_join_command(context: CommandContext, arguments: Namespace) -> None:
-    if arguments.ttl and arguments.service is False:
+    if arguments.ttl and arguments.service is False and (arguments.gossip or not arguments.agent):
         raise UsageError("the line of --no-service has the cluster's key, which does not expire: leave out --ttl")
-    service = True if arguments.ttl else arguments.service
+    service = True if arguments.ttl and arguments.service is None else arguments.service
     choice = arguments.untagged or _ask_for_choice(context, context.client.untagged())
-    join = context.client.create_join_command(agent=arguments.agent, service=service, ttl=arguments.ttl)
+    join = context.client.create_join_command(
+        agent=arguments.agent,
+        service=service,
+        ttl=arguments.ttl,
+        gossip=arguments.gossip,
+        node=arguments.node,
+        tags=dict(arguments.tag),
+        url=arguments.url,
+    )
     if choice:  # only now, so that no job changes if there is no line
         context.note_lines([*_describe_outcome(choice, _apply_choice(context, choice)), ""])
     # Fall back to `python -m` if `dkron` is not in PATH. That can only be checked for this machine.

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.parser import argument_type
+from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.client import DEFAULT_URL, Unreachable
 from dkronpy.util.net.hosts import join_host_port, split_host_port
@@ -21,9 +22,13 @@ SCHEME_TAG = "http_scheme"
 _INTERNAL_TAGS = {
     *("node", "server", "version", "rpc_addr", "port", ADDRESS_TAG, SCHEME_TAG),
     *("dkron_server", "dkron_version", "dkron_rpc_addr", "dkron_store", "dkron_timezone", "dkron_executors"),
-    "dkron_protocol",
+    *("dkron_protocol", "dkron_connection"),
 }
 _DEFAULT_TAGS = {"role": "dkron", "region": "global", "dc": "dc1"}
+_REMOVAL_NOTE = """\
+If it has the cluster's key, it can join again and read all secrets,
+until you change the key with dkron keyring. If it dials out, it is revoked,
+and dkron node revoke lists the secrets that it has received."""
 
 
 def is_server(member: Member) -> bool:
@@ -34,6 +39,16 @@ def describe_member_role(member: Member, leader: str | None) -> str:
     if member["Name"] == leader:
         return "leader"
     return "server" if is_server(member) else "agent"
+
+
+def describe_address(member: Member) -> str:
+    if member.get("connection") == "outbound":
+        return f"dials out from {member['Addr']}" if member["Addr"] else "dials out"
+    return join_host_port(member["Addr"], member["Port"])
+
+
+def describe_absence(member: Member) -> str:
+    return format_time(since) if (since := member.get("away_since")) else ""
 
 
 def describe_tags(member: Member) -> str:
@@ -93,7 +108,7 @@ def connect_to_server(context: CommandContext, current_client: Client, server: M
 def remove_node(context: CommandContext, client: Client, name: str) -> None:
     with report_node_impact(context, client, name, permanent=True):
         client.remove_node(name)
-        context.output.print_result({"removed": name}, f"{name} is out of the cluster.")
+        context.output.print_result({"removed": name}, f"{name} is out of the cluster.\n{_REMOVAL_NOTE}")
 
 
 def _read_address_tag(member: Member, tag: str) -> tuple[str, int]:

@@ -1,4 +1,4 @@
-"""Implements `dkron node`, which lists nodes, drains them so that they get no new runs, and undrains them."""
+"""Implements `dkron node`, which lists nodes, drains them so that they get no new runs, and revokes them."""
 
 from argparse import Namespace
 from typing import TYPE_CHECKING
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def add_commands(commands: CommandParser) -> None:
-    group = commands.add_group("node", "list, drain and silence nodes")
+    group = commands.add_group("node", "list, drain, silence and revoke nodes")
     group.add_command("list", list_nodes, "list nodes, and which are drained or reserved")
     drain = group.add_command("drain", drain_node, "stop sending runs to a node")
     drain.details = (
@@ -26,7 +26,13 @@ def add_commands(commands: CommandParser) -> None:
     drain.examples = ["dkron node drain n2 --dry-run", "dkron node drain n2"]
     add_flag(drain, "--dry-run", "only say which jobs would have no node, or fewer")
     undrain = group.add_command("undrain", undrain_node, "send runs to a node again")
-    for command in (drain, undrain):
+    revoke = group.add_command("revoke", revoke_node, "end the access of an agent that dials out")
+    revoke.details = (
+        "Its key and its join token stop working at once. The command lists the secrets that the machine has received, "
+        "so that you can change them. The machine can only return with a new join token for its name."
+    )
+    revoke.examples = ["dkron node revoke shop-7"]
+    for command in (drain, undrain, revoke):
         command.add_argument("node", metavar="NODE")
     add_silence_commands(group, "node")
 
@@ -66,6 +72,18 @@ def drain_node(context: CommandContext, arguments: Namespace) -> None:
 def undrain_node(context: CommandContext, arguments: Namespace) -> None:
     state = "is no longer drained" if _is_drained(context, arguments.node) else "was not drained"
     context.output.print_result(context.client.undrain(arguments.node), f"Node {arguments.node} {state}.")
+
+
+def revoke_node(context: CommandContext, arguments: Namespace) -> None:
+    revoked = context.client.revoke_node(arguments.node)
+    lines = [f"The key of {revoked['node']} and the join token {revoked['token']} are revoked."]
+    if revoked["secrets"]:
+        lines += ["It has received these secrets, so change them:", *(f"  {name}" for name in revoked["secrets"])]
+    else:
+        lines.append("It has received no secrets.")
+    if revoked["hidden_options"]:
+        lines.append(f"It also knows these options of its jobs: {', '.join(revoked['hidden_options'])}")
+    context.output.print_result(revoked, "\n".join(lines))
 
 
 def _is_drained(context: CommandContext, node: str) -> bool:

@@ -35,8 +35,11 @@ def add_commands(commands: CommandParser) -> None:
     def remove_named_node(context: CommandContext, arguments: Namespace) -> None:
         remove_node(context, context.client, arguments.node)
 
-    remove = cluster.add_command("remove", remove_named_node, "remove a dead node permanently")
-    remove.details = "You don't need this if a new server replaces the dead one under the same name."
+    remove = cluster.add_command("remove", remove_named_node, "remove a dead node")
+    remove.details = (
+        "You don't need this if a new server replaces the dead one under the same name. An agent that dials out is "
+        "revoked. Any other node keeps the cluster's key, and can join again until you change that key."
+    )
     remove.examples = ["dkron cluster remove n3"]
     remove.add_argument("node", metavar="NODE")
     recover = cluster.add_command("recover", recover_cluster, "recover from a loss of quorum")

@@ -28,7 +28,7 @@ def _describe_install(parser: CommandParser) -> None:
         " --server and --tag, and variables such as DKRON_ENCRYPT are stored in /etc/dkron/dkron.yml. Settings that "
         "you omit keep their values."
     )
-    parser.examples = ["dkron service install --server", "dkron service install --join-token TOKEN --tag role=web"]
+    parser.examples = ["dkron service install --server", "dkron service install --join-token TOKEN"]
     parser.add_argument("--join-token", metavar="TOKEN", help="from dkron cluster join-command; or $DKRON_JOIN_TOKEN")
     rights = f"give jobs more privileges: {', '.join(DROP_INS)} or none; replaces the earlier choice"
     add_repeatable(parser, "--drop-in", "NAME", rights, choices=(*DROP_INS, "none"))

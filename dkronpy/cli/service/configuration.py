@@ -18,7 +18,7 @@ from dkronpy.cli.service.plan import SERVER_UNIT, MachineState, WriteFile
 from dkronpy.cluster.config import HostPort, Settings, SettingsError, load, sources
 from dkronpy.cluster.config.addresses import reachable_ip
 from dkronpy.cluster.config.loading import CONFIG_FILE_KEY
-from dkronpy.cluster.config.settings import SETTING_KEYS
+from dkronpy.cluster.config.settings import GOSSIP_SETTINGS, SETTING_KEYS
 from dkronpy.cluster.config.tokens import find_write_token
 from dkronpy.cluster.rpc.certificates import load_rpc_tls
 from dkronpy.cluster.rpc.join_token import JoinToken, redeem_join_token
@@ -43,6 +43,8 @@ class ServiceConfiguration:
         self._diagnostics = diagnostics = sources.ConfigDiagnostics()
         self.notes = diagnostics.warnings
         self.files: list[WriteFile] = []
+        self._dropped: list[str] = []
+        """The settings to take out of the file."""
         found = sources.find_file([self._folder], diagnostics)
         self.path = found or self._folder / "dkron.yml"
         self._stored = _values(sources.read_file(found, _KEYS, diagnostics)) if found else {}
@@ -66,8 +68,10 @@ class ServiceConfiguration:
 
     def redeem(self, token: JoinToken, *, dry_run: bool) -> None:
         """Add the cluster's settings. Raises JoinError."""
-        if not self.is_new:
-            if not (self._get("retry-join") or self._get("join")):
+        if token.dials_out and not self.server:
+            self._dial_out(token)
+        elif not self.is_new:
+            if not (self._get("retry-join") or self._get("join") or self._get("join-token")):
                 fixes = [self._how_to_move, "To keep its cluster, leave out the token."]
                 raise UsageError("this node was set up as the first server of a cluster", fixes)
             self.notes.append(f"The token is not used, as this node is set up. {self._how_to_move}")
@@ -92,6 +96,14 @@ class ServiceConfiguration:
             self._given = missing | self._given
             self.notes += grant.notes
 
+    def _dial_out(self, token: JoinToken) -> None:
+        """Let the agent enrol at its next start. One that has gossiped until now gives up the cluster's key."""
+        self._given["join-token"] = token.to_text()
+        if token.node:
+            self._given.setdefault("node-name", token.node)
+        self._dropped = [name for name in (*GOSSIP_SETTINGS, "bind-addr", "advertise-addr") if name in self._stored]
+        self._stored = {name: value for name, value in self._stored.items() if name not in self._dropped}
+
     def _add_secret_file(self, setting: str, text: str) -> None:
         path = self._folder / ("tokens" if setting == "http-token-file" else Path(setting).name)
         if not self._get(setting):
@@ -99,6 +111,8 @@ class ServiceConfiguration:
             self.files.append(WriteFile(path, self._machine.files.get(path, text), 0o600, ("dkron", "dkron")))
 
     def _add_defaults(self) -> None:
+        if self._get("join-token"):
+            return
         joins = self._get("retry-join") or self._get("join")
         if not (self.server or joins):
             raise UsageError("add --server for a new cluster, or the --join-token of dkron cluster join-command")
@@ -123,11 +137,13 @@ class ServiceConfiguration:
                 raise UsageError(f"{self._machine.unit} sets {variable.source}, which wins: change or remove it there")
         changes = {name: value for name, value in self._given.items() if stored.get(name) != value}
         text = self._machine.files.get(self.path, "")
+        for name in self._dropped:
+            text = re.sub(_yaml_entry(name) + r"\n?", "", text)
         for name, value in changes.items():
             text = _set_yaml_key(text, name, value)
         tokens = next((file.text for file in self.files if str(file.path) == self._get("http-token-file")), "")
         settings = self._load(text, tokens, stored | changes)
-        self.files.append(WriteFile(self.path, text, 0o640, ("root", "dkron"), ", ".join(changes)))
+        self.files.append(WriteFile(self.path, text, 0o640, ("root", "dkron"), ", ".join([*changes, *self._dropped])))
         if settings.server:
             tokens = tokens or (read_text(settings.http_token_file) if settings.http_token_file else "")
             client = LocalServer(_local_url(settings), find_write_token(tokens), str(settings.http_cert_file or ""))
@@ -171,11 +187,15 @@ def _make_absolute(name: str, value: str | list[str]) -> str | list[str]:
     return os.path.abspath(os.path.expanduser(str(value))) if value and is_path else value
 
 
+def _yaml_entry(name: str) -> str:
+    """Return the pattern of a key and its value."""
+    return rf"(?im)^{name.replace('-', '[-_]?')} *:.*(?:(?:\n(?:#.*)?)*\n[ -].*)*"
+
+
 def _set_yaml_key(text: str, name: str, value: str | list[str]) -> str:
     """Replace or append one key. The rest of the text stays as it is, with its comments."""
     line = f"{name}: {json.dumps(value, ensure_ascii=False)}"
-    entry = rf"(?im)^{name.replace('-', '[-_]?')} *:.*(?:(?:\n(?:#.*)?)*\n[ -].*)*"
-    edited, count = re.subn(entry, lambda _: line, text)
+    edited, count = re.subn(_yaml_entry(name), lambda _: line, text)
     return edited if count else "\n".join([*text.splitlines(), line, ""])
 
 

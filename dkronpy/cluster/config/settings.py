@@ -1,5 +1,6 @@
 """Declares the settings of a node. Each field has a setting's type, parser, help text and default."""
 
+import os
 import socket
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -48,6 +49,13 @@ MIN_LOST_AFTER_NS = parse_duration("10s")
 """A node that has lost contact may start runs for this long, so no run counts as lost earlier."""
 MIN_STANDBY_AFTER_NS = parse_duration("10s")
 """A cluster may be without a leader for nearly this long when one fails."""
+
+IDENTITY_FILE = "identity/node.json"
+"""In the data directory of an agent that dials out."""
+JOIN_TOKEN_FILE = "join-token"
+"""In the data directory, instead of the setting. The agent deletes it once it has used it."""
+GOSSIP_SETTINGS = ("server", "encrypt", "join", "retry-join")
+"""A node with any of these gossips, so it doesn't dial out."""
 
 _LOCAL_HTTP = HostPort("127.0.0.1", HTTP_PORT)
 _LOCAL_GOSSIP = HostPort("127.0.0.1", GOSSIP_PORT)
@@ -195,6 +203,13 @@ class Settings(SignInSettings, NotificationSettings):
             "(base64 of 16, 24 or 32 bytes)",
         ),
     ] = field(default=None, repr=False)
+    join_token: Annotated[
+        str,
+        _security_info(
+            "TOKEN",
+            "enrol this machine as an agent that only dials out, with a token from dkron cluster join-command --agent",
+        ),
+    ] = field(default="", repr=False)
     allow_unencrypted: Annotated[
         Switch, _security_info("", "without a key, talk to nodes of other users and machines, so that anybody can join")
     ] = False
@@ -546,6 +561,8 @@ class Settings(SignInSettings, NotificationSettings):
     """The tokens in `http_token_file`."""
 
     def _conflicts(self) -> Iterator[str]:
+        if self.join_token and (unwanted := self._gossip_settings):
+            yield f"join-token is for an agent without the cluster key and gossip: remove {', '.join(unwanted)}"
         if self.advertise_addr.is_unspecified:
             fix = "add --advertise-addr with an address of this machine"
             yield f"advertise-addr {self.advertise_addr}: other nodes can't reach that: {fix}"
@@ -559,7 +576,7 @@ class Settings(SignInSettings, NotificationSettings):
         if self.http_client_ca_file is not None and self.http_cert_file is None:
             yield "http-client-ca-file: add http-cert-file and http-key-file, or remove it"
         yield from self.sign_in_conflicts()
-        if not (self.bind_addr.is_loopback or self.encrypt or self.allow_unencrypted):
+        if not (self.bind_addr.is_loopback or self.encrypt or self.allow_unencrypted or self.dials_out):
             fix = "add --encrypt KEY with a key from dkron keygen, or --allow-unencrypted to accept everyone"
             yield f"bind-addr {self.bind_addr} (gossip and RPC) is open to other machines: {fix}"
         if self.backend is not Backend.EMBEDDED:
@@ -588,6 +605,16 @@ class Settings(SignInSettings, NotificationSettings):
             yield f"standby-after {format_duration(self.standby_after)} is too short: it must be at least 10s"
         if self.dog_statsd_tags and self.dog_statsd_addr is None:
             yield "dog-statsd-tags: add dog-statsd-addr, or remove them"
+
+    @property
+    def _gossip_settings(self) -> list[str]:
+        return [name for name in GOSSIP_SETTINGS if getattr(self, name.replace("-", "_"))]
+
+    @property
+    def dials_out(self) -> bool:
+        """Whether this is an agent with a key of its own. Once it is enrolled, it needs no join token."""
+        files = (self.data_dir / name for name in (IDENTITY_FILE, JOIN_TOKEN_FILE))
+        return not self._gossip_settings and bool(self.join_token or any(map(os.path.exists, files)))
 
     @property
     def requires_authentication(self) -> bool:

@@ -19,6 +19,7 @@ from dkronpy.cluster.config.model import (
     Parser,
 )
 from dkronpy.cluster.discovery.lines import is_provider_line, parse_line
+from dkronpy.core.model.nodes.member import NODE_NAME_PATTERN
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.processors import validate_syslog_address
 from dkronpy.core.values.scalars import as_bool
@@ -34,7 +35,6 @@ from dkronpy.plugins.found import EXECUTORS, offered
 
 _INTEGER_PATTERN = re.compile(r"([0-9]{1,18})(?:\.0{1,2})?")
 """Up to two decimal zeros are accepted, because some programs write 3.0. 1.000 is not: it may mean a thousand."""
-_NAME_PATTERN = re.compile(r"[A-Za-z0-9._-]{1,128}")
 _HELO_PATTERN = re.compile(r"[A-Za-z0-9.-]+|\[[A-Za-z0-9.:]+\]")
 _KEYSPACE_PATTERN = re.compile(r"[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*")
 _ORIGIN_PATTERN = re.compile(r"https?://[a-z0-9.-]+(:[0-9]{1,5})?|https?://\[[0-9a-f:]+\](:[0-9]{1,5})?")
@@ -242,7 +242,9 @@ def statsd_tags(tag: str) -> str:
     return tag
 
 
-name = _matching(_NAME_PATTERN, "1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores", allow_empty=False)
+name = _matching(
+    NODE_NAME_PATTERN, "1 to 128 letters (A-Z, a-z), digits, dots, dashes or underscores", allow_empty=False
+)
 _KEYSPACE_RULE = "parts of letters (A-Z, a-z), digits, dots, dashes or underscores, separated by single slashes"
 keyspace = _matching(_KEYSPACE_PATTERN, _KEYSPACE_RULE, allow_empty=False)
 
@@ -299,13 +301,13 @@ def origins(text: str) -> str:
     return site
 
 
-def _web_address(value: str) -> str:
+def parse_web_address(value: str) -> str:
     if value and not _WEB_ADDRESS_PATTERN.fullmatch(value):
         raise ValueError(f'"{value}" must be an address such as https://cron.example.com or https://example.com/cron')
     return value.rstrip("/")
 
 
-web_address = _from_text(_web_address)
+web_address = _from_text(parse_web_address)
 """Parse the address of a web site, which may have a path; an empty text means none."""
 issuer = _matching(_WEB_ADDRESS_PATTERN, "the provider's URL, such as https://login.example.com/realms/main")
 """Check the URL of an identity provider. Providers compare it as it is written, so a slash at its end stays."""
@@ -315,7 +317,7 @@ helo = _matching(_HELO_PATTERN, "the name of a host, such as cron1.example.com")
 
 @Parser
 def web_addresses(items: Iterable[str]) -> list[str]:
-    return [_web_address(item) for item in items if item]
+    return [parse_web_address(item) for item in items if item]
 
 
 @_from_each_text

@@ -287,6 +287,8 @@ class Leader:
 
     def _may_be_deleted(self, key: ExecutionKey) -> bool:
         """Return whether an execution has left the store, and its job is gone or its output has had to wait."""
+        if self._resources.catalog.enrolments.find(key[3]):  # An agent that dials out may have made it up.
+            return self._scheduler.runs.execution(key) is None
         if key[:2] in self._scheduler.runs:
             return False
         name, group, _, node = key

@@ -62,7 +62,7 @@ class NodeClocks:
 
         async def compare(select_nodes: Callable[[], Sequence[Member]], interval: float) -> None:
             while True:
-                nodes = select_nodes()
+                nodes = [node for node in select_nodes() if not node.dials_out]  # Those report their time.
                 for member in nodes:
                     if (offset := await measure_clock_offset(dialer, name, keys, member)) is not None:
                         self.record_offset(member.name, offset)

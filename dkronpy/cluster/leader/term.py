@@ -2,7 +2,9 @@
 
 import asyncio
 import gc
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
+from typing import Any
 
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
@@ -27,7 +29,7 @@ _COLLECTION_DELAY_SECONDS = 1.0
 @dataclass(eq=False, repr=False)
 class LeaderTerm:
     """One term of this server as the leader. `_members_changed` is set whenever the members may have changed.
-    `_store` is None for an outside store."""
+    `_store` is None for an outside store. `_serve_agents` runs the sessions with the agents that dial out."""
 
     _resources: LeaderResources
     _epoch: Versioned[Epoch]
@@ -36,6 +38,7 @@ class LeaderTerm:
     _keys: KeyProvider
     _members_changed: asyncio.Event
     _store: StoreId | None
+    _serve_agents: Callable[[NodeSessions, NodeClocks], Coroutine[Any, Any, None]]
 
     def __post_init__(self) -> None:
         self.leader: Leader | None = None
@@ -99,9 +102,10 @@ class LeaderTerm:
             start_critical_task(group, keep_local_session(sessions, self._node), "the session with this node")
             clocks = self.clocks.run(self._dialer, me, self._keys, members)
             start_critical_task(group, clocks, "the comparison of the nodes' clocks")
+            start_critical_task(group, self._serve_agents(sessions, self.clocks), "the agents that dial out")
             while True:
                 self._members_changed.clear()
-                others = [member for member in members() if member.is_alive and member.name != me]
+                others = [one for one in members() if one.is_alive and one.name != me and not one.dials_out]
                 alive_nodes = {(member.name, member.tags["rpc_addr"]): member for member in others}
                 for gone in [key for key in tasks if key not in alive_nodes]:
                     tasks.pop(gone).cancel()

@@ -24,7 +24,7 @@ MAX_MESSAGES_PER_KIND: Final = 5
 MAX_MESSAGE_CHARS: Final = 500
 
 
-def truncate_faults(faults: Faults) -> Faults:
+def truncate_faults(faults: Faults) -> dict[str, list[str]]:
     """Return the kinds that have faults, with as much of their messages as fits into an alarm."""
     truncated: dict[str, list[str]] = {}
     for kind, texts in faults.items():
@@ -42,6 +42,8 @@ def handler(name: str, keys: KeyProvider, faults: Callable[[], Faults]) -> Handl
 
 async def fetch_faults(dialer: Dialer, name: str, keys: KeyProvider, node: Member) -> Faults:
     """Return a node's faults. `name` is this server. Raises ConnectionError."""
+    if node.faults is not None:
+        return node.faults
     address = node.tags["rpc_addr"]
     try:
         async with asyncio.timeout(TIMEOUT_SECONDS):

@@ -1,8 +1,10 @@
 """Accepts the leader's connection on a node's RPC port, and passes the session's messages to the `Node`."""
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
 from functools import partial
+from typing import Any
 
 from dkronpy.cluster.node.node import Node, StaleEpochError
 from dkronpy.cluster.rpc.app import Handler
@@ -28,6 +30,15 @@ def handler(node: Node, keys: KeyProvider, admit: Callable[[StoreId], str | None
 
 
 async def _serve(node: Node, channel: RpcChannel[ToNode], admit: Callable[[StoreId], str | None]) -> None:
+    with follow_leader(node, channel, admit) as handle:
+        await run_channel(channel, handle, batch_delay_seconds=BATCH_DELAY_SECONDS)
+
+
+@contextmanager
+def follow_leader(
+    node: Node, channel: RpcChannel[Any], admit: Callable[[StoreId], str | None]
+) -> Generator[Callable[[ToNode], None]]:
+    """Yield the handler of a leader's messages. The session ends with the block."""
     session = ""
 
     def handle(message: ToNode) -> None:
@@ -48,6 +59,6 @@ async def _serve(node: Node, channel: RpcChannel[ToNode], admit: Callable[[Store
             node.receive(message)
 
     try:
-        await run_channel(channel, handle, batch_delay_seconds=BATCH_DELAY_SECONDS)
+        yield handle
     finally:
         node.detach(session)

@@ -13,6 +13,8 @@ PROTOCOL_NEWEST = 1
 
 HELLO_PATH = "/hello"
 """Says which node this is and which protocol versions it speaks."""
+AGENTS_PATH = "/lanes/agents"
+"""Where agents dial in, on the RPC port or the API's port of a server."""
 NO_CERTIFICATE_STATUS = 403
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]

@@ -11,7 +11,7 @@ from aiohttp import web
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
-from dkronpy.cluster.rpc.app import HELLO_PATH, NO_CERTIFICATE_STATUS
+from dkronpy.cluster.rpc.app import AGENTS_PATH, HELLO_PATH, NO_CERTIFICATE_STATUS
 from dkronpy.util.tls.outgoing import default_context
 from dkronpy.util.tls.pem import PemFile, check_validity_period
 from dkronpy.util.tls.port import BadCertificateError, CertificateExpiry, CertificateReloader
@@ -142,8 +142,9 @@ class RpcTls(CertificateReloader[RpcCredentials]):
 
     def refusal(self, request: web.Request) -> web.Response | None:
         """Return None if the caller is admitted, or else the response for a caller without a certificate. Such callers
-        only learn that this node is alive, which is enough for health probes."""
-        if self.optional or request.get_extra_info("peercert"):
+        only learn that this node is alive, which is enough for health probes. Agents that dial in show their
+        certificate inside the connection."""
+        if self.optional or request.get_extra_info("peercert") or request.path == AGENTS_PATH:
             return None
         if request.path == HELLO_PATH:
             return web.json_response({"alive": True})

@@ -7,10 +7,10 @@ import os
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing, asynccontextmanager
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
-from aiohttp import ClientWebSocketResponse, WSMsgType, web
+from aiohttp import ClientWebSocketResponse, WSMessage, WSMsgType, web
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
@@ -122,6 +122,18 @@ KEY_CHECK_INTERVAL_SECONDS = 5.0
 Socket = ClientWebSocketResponse | web.WebSocketResponse
 
 
+class FrameSocket(Protocol):
+    """What an established channel needs of a WebSocket."""
+
+    async def send_bytes(self, data: bytes, /) -> None: ...
+
+    async def receive(self) -> WSMessage: ...
+
+    async def close(self) -> object: ...
+
+    def get_extra_info(self, name: str, /) -> Any: ...
+
+
 class ChannelError(Exception):
     """The channel has ended: the peer is gone, has rejected this node, or has sent something invalid."""
 
@@ -176,7 +188,7 @@ class RpcChannel[In]:
 
     def __init__(
         self,
-        socket: Socket,
+        socket: FrameSocket,
         peer: str,
         secret: HandshakeSecret,
         side: str,

@@ -1,11 +1,13 @@
-"""The token with which a new machine fetches the cluster's key and its settings from any server.
+"""The token with which a new machine joins. An agent that dials out enrols its own key with it (`cluster/dialling`).
 
-The token's secret takes the place of the cluster's key in an ordinary RPC channel. So the secret is never sent, the
-answer is encrypted, and the server proves that it belongs to the cluster that issued the token."""
+Any other node fetches the cluster's key and its settings from a server. For that, the token's secret takes the place of
+the cluster's key in an ordinary RPC channel. So the secret is never sent, the answer is encrypted, and the server
+proves that it belongs to the cluster that issued the token."""
 
 import asyncio
 import base64
 import zlib
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final, Self
 
@@ -15,11 +17,13 @@ from dkronpy.cluster.rpc.certificates import RpcTls
 from dkronpy.cluster.rpc.channel import AuthenticationError, ChannelError
 from dkronpy.cluster.rpc.dialer import Dialer, open_session, rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
+from dkronpy.core.model.nodes.member import NODE_NAME_PATTERN, Member
 
 PATH: Final = "/lanes/join/{name}"
 TIMEOUT_SECONDS: Final = 10.0
 SERVER_NAME_PREFIX: Final = "join-server-"
 AGENT_NAME_PREFIX: Final = "join-agent-"
+OUTBOUND_NAME_PREFIX: Final = "join-outbound-"
 _TEXT_PREFIX: Final = "dkron_join_"
 _RENEWAL_ADVICE: Final = "For a new token, run dkron cluster join-command on a server."
 _UNKNOWN_MESSAGE: Final = "it does not know the token, which is old or belongs to another cluster"
@@ -29,12 +33,21 @@ class JoinError(Exception):
     """A join token can't be used. The message is for users."""
 
 
-class JoinToken(msgspec.Struct, frozen=True, array_like=True):
-    """`name` is that of the token's record in the store, and `addresses` are the servers' RPC addresses."""
+class JoinToken(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+    """`name` is that of the token's record in the store, and `addresses` are the servers' RPC addresses, or their URLs
+    for an agent that dials out."""
 
     name: str
     secret: bytes
     addresses: list[str]
+    servers: bytes = b""
+    """For an agent that dials out, the fingerprint of the servers' certificate."""
+    node: str = ""
+    """The name that such an agent gets, if the token fixes it."""
+
+    @property
+    def dials_out(self) -> bool:
+        return bool(self.servers)
 
     @property
     def server(self) -> bool:
@@ -51,9 +64,16 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
         with suppress(ValueError, msgspec.DecodeError):
             data = base64.urlsafe_b64decode(text.removeprefix(_TEXT_PREFIX) + "==")
             token = msgspec.msgpack.decode(data[:-4], type=cls)
-            if token.to_text() == text:  # compares the checksum
+            # The text has a checksum. The name becomes that of a file.
+            if token.to_text() == text and NODE_NAME_PATTERN.fullmatch(token.name):
                 return token
         raise JoinError("the join token is incomplete or mistyped: copy the whole line of dkron cluster join-command")
+
+
+def list_server_urls(public_url: str, members: Iterable[Member]) -> list[str]:
+    """Return where agents can dial in."""
+    servers = (member for member in members if member.is_server and member.is_alive and "rpc_addr" in member.tags)
+    return [*filter(None, [public_url]), *sorted(f"http://{server.tags['rpc_addr']}" for server in servers)]
 
 
 class JoinGrant(msgspec.Struct, frozen=True):

@@ -23,8 +23,6 @@ from dkronpy.runner.system.cgroups import NODE_CGROUP, Cgroup
 
 log = logging.getLogger(__name__)
 
-CGROUP_TAG: Final = "dkron_cgroup"
-"""The tag that lists a node's controllers, such as `cpu+memory+pids`."""
 _MOUNT_POINTS: Final = ("/sys/fs/cgroup", "/sys/fs/cgroup/unified")
 _FALLBACKS_BY_CONTROLLER: Final = {
     "memory": "mem_limit is checked by polling",

@@ -11,7 +11,7 @@ from dkronpy.storage.store.contract import Store, list_pages
 
 
 def credential_kinds(keys: Keys) -> tuple[AnyKind, ...]:
-    return keys.token, keys.user, keys.link, keys.ping
+    return keys.token, keys.user, keys.link, keys.ping, keys.enrolment, keys.revocation
 
 
 async def read_values(store: Store, keys: Keys, kinds: Iterable[AnyKind]) -> dict[str, bytes]:
@@ -26,9 +26,14 @@ async def read_values(store: Store, keys: Keys, kinds: Iterable[AnyKind]) -> dic
 
 
 async def is_same_cluster(store: Store, keys: Keys, saved: Mapping[str, bytes]) -> bool:
-    """Return whether the store shares a token, the key of the links or a job with a backup. Each of these has the
-    nanosecond of its creation."""
-    for kind, field in ((keys.token, "since"), (keys.link_secret, "since"), (keys.job, "created")):
+    """Return whether the store shares a token, the key of the links, an agent's key or a job with a backup. Each of
+    these has the nanosecond of its creation."""
+    for kind, field in (
+        (keys.token, "since"),
+        (keys.link_secret, "since"),
+        (keys.enrolment, "since"),
+        (keys.job, "created"),
+    ):
         for key, value in (await read_values(store, keys, [kind])).items():
             if key in saved and 0 < getattr(kind.decode(value), field) == getattr(kind.decode(saved[key]), field):
                 return True
@@ -48,11 +53,15 @@ def merge_credentials(keys: Keys, saved: Mapping[str, bytes], current: Mapping[s
     for key, value in saved.items():
         if (kind := kinds.get(keys.split(key)[0])) is None:
             continue
-        if (other := known.get(identity(key))) is not None:
+        if kind in (keys.enrolment, keys.revocation):
+            merged[key] = value
+        elif (other := known.get(identity(key))) is not None:
             merged[key] = other if _progress(kind.decode(other)) > _progress(kind.decode(value)) else value
         elif kind is keys.ping:  # A ping URL can't be revoked, so it has only gone with its job.
             merged[key] = value
-    return merged
+    # Machines are no part of a rollback: each keeps its key, its list of secrets, and its revocation.
+    of_machines = keys.enrolment.name, keys.revocation.name
+    return merged | {key: value for key, value in current.items() if keys.split(key)[0] in of_machines}
 
 
 def _progress(record: TokenRecord | UserRecord | Link | PingKey) -> tuple[int, int]:

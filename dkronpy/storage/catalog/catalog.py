@@ -19,6 +19,7 @@ from dkronpy.storage.catalog.writers.controls import (
     ControlWriter,
     ExecutorDescriptionWriter,
 )
+from dkronpy.storage.catalog.writers.enrolments import AuthorityWriter, EnrolmentWriter
 from dkronpy.storage.catalog.writers.external_runs import ExternalRunWriter
 from dkronpy.storage.catalog.writers.idempotency import IdempotencyRecords
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
@@ -88,6 +89,8 @@ class Catalog:
         self.external_runs = ExternalRunWriter(store, mirror, now, history, self.feed)
         self.pings = PingWriter(store, mirror, now, self.external_runs)
         self.executors = ExecutorDescriptionWriter(store, mirror, now)
+        self.authority = AuthorityWriter(store, mirror, now, cipher)
+        self.enrolments = EnrolmentWriter(store, mirror, now)
         self.encrypted_writers: list[EncryptedRecords[Any]] = [self.secrets]
         """The writers of secrets that users enter. Features add their own, so that key rotation reaches them."""
 
@@ -114,7 +117,7 @@ class Catalog:
     async def reencrypt(self, *, only_private: bool = False) -> None:
         """Encrypt all secrets with the primary key, so that older keys can be removed. With `only_private`, do that
         only for secrets that no other server can read. Raises StoreError."""
-        for writer in (*self.encrypted_writers, self.users):
+        for writer in (*self.encrypted_writers, self.users, self.authority):
             await writer.reencrypt(only_private=only_private)
 
     async def _follow_key_rotation(self, is_leader: Callable[[], bool]) -> None:

@@ -16,6 +16,7 @@ from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.deleted_job import DeletedJob
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.nodes.enrolment import Authority, Enrolment, Revocation
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.runs.external_runs import HostReport, PingKey
 from dkronpy.core.options.options import PluginDescription
@@ -103,6 +104,10 @@ class Keys:
         self.drain = add(QuotedKind("drains", records.Drain, LOCAL_LIFE_CYCLE))
         self.node_limits = add(QuotedKind("limits", NodeLimits, outlives_job))
         self.roster = add(QuotedKind("roster", KnownNode, not_backed_up))
+        self.authority = add(NamedKind("authority", Authority, LOCAL_LIFE_CYCLE))
+        self.enrolment = add(NamedKind("enrolments", Enrolment, replace(LOCAL_LIFE_CYCLE, growth=OnJoin.PROTECTED)))
+        revocation_life_cycle = replace(LOCAL_LIFE_CYCLE, standby=OnStandby.TWO_WAY)
+        self.revocation = add(NamedKind("revocations", Revocation, revocation_life_cycle))
         self.executor = add(NamedKind("executors", PluginDescription, LOCAL_LIFE_CYCLE))
 
         link_secret_life_cycle = replace(SHARED_LIFE_CYCLE, backup=OnBackup.ENCRYPTED)

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.core.model.auth.credentials import TokenRecord
 from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.job import Job, RetryPolicy
@@ -250,7 +251,7 @@ def test_each_kind_of_record_is_copied_or_known_to_stay() -> None:
     of_nodes = (
         "drains limits roster absences executors growth sources files takeover alarms leader lease cursor standby"
     )
-    of_people = "tokens sessions people notifications activity edits"
+    of_people = "authority enrolments tokens sessions people notifications activity edits"
     assert keys.kinds.keys() - replicated_kinds(keys) == {*f"{of_runs} {of_nodes} {of_people}".split()}
 
 
@@ -438,3 +439,16 @@ async def test_a_retry_on_the_standby_keeps_its_work_after_a_follow_up(switches_
         await reach(5, 0)
         assert outside.commands == ["first", "second", "first"]
         assert [one.mirror.states["call"].value.earlier_work for one in (east, west)] == [(), ()]
+
+
+@on_virtual_clocks
+async def test_a_revocation_also_shuts_the_machine_out_of_the_standby() -> None:
+    async with pair(Outside()) as (active, standby):
+        token = TokenRecord("", (), 0, "ann", node="shop")
+        for one in (active, standby):
+            await one.catalog.enrolments.enrol("shop", "aa", "token", token, {}, None)
+        await asyncio.sleep(5)
+        assert standby.catalog.enrolments.find("shop") is not None
+        await active.catalog.enrolments.revoke("shop", by="ann")
+        await asyncio.sleep(5)
+        assert standby.catalog.enrolments.find("shop") is None

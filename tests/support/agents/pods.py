@@ -29,7 +29,7 @@ MACHINE = "machine"
 MERGE = "application/merge-patch+json"
 _ENTRYPOINT = [sys.executable, "-m", "dkronpy"]
 _IMAGE_VARIABLES = {
-    "PATH": f"{ROOT}/deploy/docker:{os.environ['PATH']}",
+    "PATH": f"{ROOT}/deploy/docker:{Path(sys.executable).parent}:{os.environ['PATH']}",
     "PYTHONPATH": str(ROOT),
     "HOME": "/var/lib/dkron",
     "DKRON_DATA_DIR": "/var/lib/dkron",
@@ -80,7 +80,8 @@ class PodRunner:
         self._write_hosts()
         for uid, pod in self._running.items():
             assert pod.process.poll() is None, (self._folder / f"{pod.name}.log").read_text()[-3000:]
-            if not pod.is_ready and _passes_probes(pods[uid]["spec"]["containers"][0], pod.address):
+            space = self.network.space(f"pod{uid[:8]}")
+            if not pod.is_ready and _passes_probes(pods[uid]["spec"]["containers"][0], pod.address, space):
                 pod.is_ready = True
                 self._report_ready(uid, pod.name)
 
@@ -128,22 +129,23 @@ class PodRunner:
         spaces += ["unshare", "--pid", "--kill-child", "--mount-proc"]
         path = self._folder / f"{name}.log"
 
-        def run(container: Any) -> subprocess.Popen[bytes]:
-            command = [*spaces, "sh", "-ec", self._script(container, spec["securityContext"], volumes)]
-            with path.open("ab") as log:
-                return subprocess.Popen(
-                    command, env=self._variables(container, fields), stdout=log, stderr=log, cwd="/"
-                )
+        def line(container: Any) -> str:
+            variables = self._variables(container, fields)
+            script = self._script(container, spec["securityContext"], volumes, variables)
+            return shlex.join(["env", "-i", *map("=".join, variables.items()), *spaces, "sh", "-ec", script])
 
-        for container in spec["initContainers"]:
-            assert run(container).wait(60) == 0, path.read_text()
-        return RunningPod(name, pod["metadata"]["labels"], fields["status.podIP"], run(spec["containers"][0]))
+        # An init container may wait for other pods, so this doesn't wait for it.
+        lines = [*map(line, spec["initContainers"]), f"exec {line(spec['containers'][0])}"]
+        with path.open("ab") as log:
+            process = subprocess.Popen(["sh", "-ec", "\n".join(lines)], stdout=log, stderr=log, cwd="/")
+        return RunningPod(name, pod["metadata"]["labels"], fields["status.podIP"], process)
 
-    def _script(self, container: Any, security: Any, volumes: dict[str, Path]) -> str:
+    def _script(self, container: Any, security: Any, volumes: dict[str, Path], variables: dict[str, str]) -> str:
         security = security | container["securityContext"]
         capabilities = ",".join(["-all", *(f"+{name.lower()}" for name in security["capabilities"].get("add", []))])
         user = [f"--reuid={security['runAsUser']}", f"--regid={security['runAsGroup']}", "--clear-groups"]
-        command = [*container.get("command", _ENTRYPOINT), *container.get("args", [])]
+        words = [*container.get("command", _ENTRYPOINT), *container.get("args", [])]
+        command = [_expand(word, variables) for word in words]
         steps = [
             "mount -t tmpfs none /run; mount -t tmpfs -o mode=755 none /var/lib; mkdir /run/etc /run/work",
             "mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work none /etc",
@@ -179,7 +181,7 @@ class PodRunner:
                 case {"secretKeyRef": {"name": name, "key": key}}:
                     value = self.secret(name)[key]
                 case _:
-                    value = re.sub(r"\$\((\w+)\)", lambda reference: found[reference[1]], item["value"])
+                    value = _expand(item["value"], found)
             found[item["name"]] = value
         return found
 
@@ -204,7 +206,14 @@ class PodRunner:
         return folder
 
 
-def _passes_probes(container: Any, address: str) -> bool:
+def _expand(text: str, variables: dict[str, str]) -> str:
+    return re.sub(r"\$\((\w+)\)", lambda reference: variables[reference[1]], text)
+
+
+def _passes_probes(container: Any, address: str, space: str) -> bool:
+    if command := container.get("readinessProbe", {}).get("exec", {}).get("command"):
+        entering = ["nsenter", f"--net=/run/netns/{space}", *_ENTRYPOINT, *command[1:]]
+        return subprocess.run(entering, cwd=ROOT, capture_output=True, check=False).returncode == 0
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
     for probe in (value["httpGet"] for name, value in container.items() if name.endswith("Probe")):
         url = f"{probe['scheme'].lower()}://{address}:{ports[probe['port']]}{probe['path']}"

@@ -8,7 +8,7 @@ import pytest
 WORKER = """
 import sys
 from dkronpy.cli.main import main
-from dkronpy.agent.agent import Agent
+from dkronpy.agent.gossiping import GossipingAgent as Agent
 
 async def start(self, stack):
     from dkronpy.agent.executors import _load_plugins

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.agent import startup
+from dkronpy.agent import gossiping
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.discovery import search
 from dkronpy.cluster.discovery.providers import DiscoveryError, GossipEndpoint
@@ -28,7 +28,7 @@ class Lonely:
         self.addresses: list[list[tuple[str, int]]] = []
         loop = SimpleNamespace(time=lambda: self.now)
         simulated = {**vars(asyncio), "sleep": self._sleep, "get_running_loop": lambda: loop}
-        monkeypatch.setattr(startup, "asyncio", SimpleNamespace(**simulated))
+        monkeypatch.setattr(gossiping, "asyncio", SimpleNamespace(**simulated))
 
     async def _sleep(self, seconds: float) -> None:
         self.now += seconds
@@ -48,14 +48,14 @@ def settings(folder: Path, **given: object) -> Settings:
 
 async def test_retries_become_slower(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=70)
-    await startup.join_cluster(lonely, settings(tmp_path))
+    await gossiping.join_cluster(lonely, settings(tmp_path))
     assert lonely.tries == [0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5, 61.5, 91.5]
     assert lonely.addresses == 9 * [[("10.0.0.1", 8946)]]
 
 
 async def test_retries_are_never_slower_than_the_interval(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=3)
-    await startup.join_cluster(lonely, settings(tmp_path, retry_interval="1s"))
+    await gossiping.join_cluster(lonely, settings(tmp_path, retry_interval="1s"))
     assert lonely.tries == [0, 0.5, 1.5, 2.5, 3.5]
 
 
@@ -64,13 +64,13 @@ async def test_quick_first_retries_do_not_count_towards_retry_max(
 ) -> None:
     lonely = Lonely(monkeypatch)
     with pytest.RaisesGroup(pytest.RaisesExc(StartError, match="3 attempts")):
-        await startup.join_cluster(lonely, settings(tmp_path, retry_max=3))
+        await gossiping.join_cluster(lonely, settings(tmp_path, retry_max=3))
     assert lonely.now == 61.5
 
 
 async def test_a_node_that_only_reaches_itself_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=3)
-    await startup.join_cluster(lonely, settings(tmp_path, retry_join=[OWN[0]]))
+    await gossiping.join_cluster(lonely, settings(tmp_path, retry_join=[OWN[0]]))
     assert lonely.tries == [0, 0.5, 1.5, 3.5]
 
 
@@ -90,7 +90,7 @@ async def test_a_provider_is_asked_at_each_attempt(
     caplog.set_level("INFO")
     lonely, written = Lonely(monkeypatch, there=7), ("10.0.0.1", 8946)
     entries = ["provider=hetzner api_token=s3cret location=fsn1", "10.0.0.1"]
-    await startup.join_cluster(lonely, settings(tmp_path, retry_join=entries, bind_addr="127.0.0.1:9000"))
+    await gossiping.join_cluster(lonely, settings(tmp_path, retry_join=entries, bind_addr="127.0.0.1:9000"))
     assert lonely.addresses == [*4 * [[written]], [written, ("10.0.0.2", 9000), ("10.0.0.3", 7000)]]
     failed, empty, listed = caplog.messages
     assert re.search(r"provider=hetzner location=fsn1 failed.*… is wrong", failed)

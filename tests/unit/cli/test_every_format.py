@@ -384,6 +384,17 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "link revoke": (("backup", "k3j9"), {("DELETE", "/v1/jobs/backup/links/k3j9"): LINK}),
     "node drain": (("n2",), {("GET", "/v1/members"): test_formats.MEMBERS, ("POST", "/v1/nodes/n2/drain"): MEMBERS[1]}),
     "node list": ((), {("GET", "/v1/members"): MEMBERS}),
+    "node revoke": (
+        ("n2",),
+        {
+            ("POST", "/v1/nodes/n2/revoke"): {
+                "node": "n2",
+                "token": "join-outbound-1",
+                "secrets": ["till"],
+                "hidden_options": ["password"],
+            }
+        },
+    ),
     "node undrain": (("n2",), {("GET", "/v1/members"): MEMBERS, ("POST", "/v1/nodes/n2/undrain"): MEMBERS[0]}),
     "notification list": ((), {("GET", "/v1/notifications"): [NOTIFICATION]}),
     "notification show": ((NOTIFICATION["id"],), {("GET", "/v1/notifications"): [NOTIFICATION]}),

@@ -53,10 +53,14 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the token was last used, accurate to a few minutes, or 0 if it never was."""
     used_from: str = ""
     """The address from which it was last used."""
+    node: str = ""
+    """The name that a join token gives to an agent that dials out. If it is empty, any unused name will do."""
+    tags: dict[str, str] = {}
+    """The tags that such an agent gets."""
 
     @property
     def is_for_joining(self) -> bool:
-        """Whether new nodes use the token to fetch the cluster's key. Each token of the API has a role."""
+        """Whether the token is for new nodes. Each token of the API has a role."""
         return not self.roles
 
     def has_role(self, role: str) -> bool:
@@ -76,6 +80,11 @@ def generate_token() -> str:
 def hash_token(token: str) -> str:
     """Return the digest that is stored in place of a token or a session cookie."""
     return hashlib.sha256(token.encode("utf-8", "surrogateescape")).hexdigest()
+
+
+def hash_enrolment_secret(secret: bytes) -> str:
+    """Return the digest of a token that enrols agents. No header can hold NUL, so the API never accepts the token."""
+    return hashlib.sha256(b"enrol\0" + secret).hexdigest()
 
 
 def derive_join_secret(cluster_key: bytes, name: str, token: TokenRecord) -> bytes:

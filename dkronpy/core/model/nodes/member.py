@@ -1,5 +1,6 @@
 """The members of the cluster, and the tags by which jobs choose them."""
 
+import re
 from collections.abc import Mapping, Sequence
 from enum import IntEnum, StrEnum
 from typing import Final
@@ -17,6 +18,12 @@ PROTOCOL_TAG: Final = "dkron_protocol"
 EXECUTORS_TAG: Final = "dkron_executors"
 """The tag that lists a node's executors, separated by commas, except the ones that every node has. A leading `-` marks
 an executor that worked until recently and may come back, for example while Docker restarts."""
+CGROUP_TAG: Final = "dkron_cgroup"
+"""The tag that lists a node's controllers, such as `cpu+memory+pids`."""
+CONNECTION_TAG: Final = "dkron_connection"
+OUTBOUND: Final = "outbound"
+"""The `CONNECTION_TAG` of an agent that only dials out. Other nodes lack the tag."""
+NODE_NAME_PATTERN: Final = re.compile(r"[A-Za-z0-9._-]{1,128}")
 
 
 class MemberStatus(IntEnum):
@@ -45,6 +52,12 @@ class Member(msgspec.Struct, frozen=True, gc=False):
     delegate_cur: int = 4
     limits: NodeLimits | None = None
     """The node's limits, if it has any. Gossip doesn't carry them, so `with_limits` adds them."""
+    faults: dict[str, list[str]] | None = None
+    """The faults of an agent that dials out, because nobody can call it to ask."""
+
+    @property
+    def dials_out(self) -> bool:
+        return self.faults is not None
 
     @property
     def is_alive(self) -> bool:

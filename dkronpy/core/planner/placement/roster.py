@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.nodes.member import CONNECTION_TAG, Member, MemberStatus
 from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import DAY, HOUR, TimeNs
@@ -59,7 +59,10 @@ class NodeRoster:
 
     def is_expected(self, name: str, at: TimeNs) -> bool:
         node = self._nodes.get(name)
-        return node is not None and at - (node.away_since or at) <= MAX_EXPECTED_ABSENCE_NS
+        if node is None:
+            return False
+        # An agent that dials out may be off every night. It is expected for as long as it counts as failed.
+        return CONNECTION_TAG in node.tags or at - (node.away_since or at) <= MAX_EXPECTED_ABSENCE_NS
 
     def write(self, step: Step) -> None:
         """Add the changed nodes to the leader's next commit, while it has room."""

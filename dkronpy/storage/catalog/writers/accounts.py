@@ -132,7 +132,9 @@ class TokenWriter(NamedRecords[TokenRecord]):
         mirror.subscribe(self._on_changes, self._kind)
 
     def _audit_values(self, name: str, record: TokenRecord) -> FieldValues:
-        return {"roles": record.roles, "expires_at": format_rfc3339(record.expires) if record.expires else "never"}
+        expires = format_rfc3339(record.expires) if record.expires else "never"
+        grants = {name: value for name, value in (("node", record.node), ("tags", record.tags)) if value}
+        return {"roles": record.roles, "expires_at": expires, **grants}
 
     def _content(self, record: TokenRecord) -> TokenRecord | None:
         return None if record.revoked else record
@@ -151,13 +153,18 @@ class TokenWriter(NamedRecords[TokenRecord]):
         """Make a token that has these roles until it `expires` (0: for ever). Return its text, which can't be read
         again later, and its record. Raises RecordExistsError, and JobError if there is no such role."""
         text = generate_token()
+        return text, await self.add(name, TokenRecord(hash_token(text), tuple(roles), 0, by, expires))
+
+    async def add(self, name: str, draft: TokenRecord) -> TokenRecord:
+        """Store a new token, and return its record. Raises the same errors as `create`."""
+        by = draft.by
         while True:
             now = self._now()
-            self._check_roles(roles)
+            self._check_roles(draft.roles)
             existing = self._mirror.tokens.get(name)
             if existing is not None and not existing.value.revoked:
                 raise RecordExistsError("name", f"there is a token {name!r} already: revoke it, or choose another name")
-            record = TokenRecord(hash_token(text), tuple(dict.fromkeys(roles)), now, by, expires)
+            record = replace(draft, roles=tuple(dict.fromkeys(draft.roles)), since=now)
             key = self._keys.token(name)
             role_guards = [
                 guard_unchanged(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles
@@ -174,7 +181,7 @@ class TokenWriter(NamedRecords[TokenRecord]):
             stored = [await self._store.get(role.key) for role in role_guards]
             operations += [Put(entry.key, entry.value) for entry in stored if entry is not None]
             if await self._commit(guards, operations) is not None:
-                return text, record
+                return record
 
     def _check_roles(self, roles: Sequence[str]) -> None:
         known = all_roles(self._mirror)

@@ -21,8 +21,8 @@ from tests.support.agents.api_node import NODE, ApiNode, FakeKeyring, api_node
 from tests.support.features.removable import needs_all_features, uses_deleted_feature
 from tests.support.operations import specification
 
-OF_JOIN_TOKENS = {"createJoinCommand"}
-"""Checked in test_join_tokens.py."""
+OF_JOIN_TOKENS = {"createJoinCommand", "revokeNode"}
+"""Checked in test_join_tokens.py and test_dialling.py."""
 SECRETS_HANDED_OUT = {"joinCommand", "keyring", "pingUrl"}
 """Operations that change nothing but return a secret."""
 OF_SESSIONS = {"endSession", "signOut", "endedAtProvider"}

@@ -17,6 +17,7 @@ from dkronpy.cluster.config import diff_settings, load
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.rpc.join_token import PATH, JoinError, JoinGrant, JoinToken, redeem_join_token
 from dkronpy.core.model.auth.credentials import derive_join_secret
+from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import DAY, MINUTE
 from tests.integration.api.auth.test_audit_of_routes import leaves
 from tests.integration.api.conftest import NOW, problem
@@ -90,7 +91,7 @@ async def test_a_token_is_revoked_like_others(cluster: Cluster, api: TestClient)
 
 async def test_only_servers_get_passwords_and_files(cluster: Cluster, node: ApiNode, tmp_path: Path) -> None:
     for_server = await cluster.issue()
-    for_agent = await cluster.issue(agent=True)
+    for_agent = await cluster.issue(agent=True, gossip=True)
     (tokens := tmp_path / "tokens").write_text("write hunter2 admin")
     cluster.configure(
         *("--backend=redis", "--backend-machine=r1", "--backend-password= hunter2", f"--http-token-file={tokens}"),
@@ -107,7 +108,7 @@ async def test_only_servers_get_passwords_and_files(cluster: Cluster, node: ApiN
 
 
 async def test_a_secret_only_fits_its_own_join_token(cluster: Cluster, node: ApiNode) -> None:
-    token = await cluster.issue(agent=True)
+    token = await cluster.issue(agent=True, gossip=True)
     _, record = await node.catalog.tokens.create("ci", ["admin"], 0, by="anna")
     for wrong in (
         replace(token, name=(await cluster.issue()).name),
@@ -170,3 +171,11 @@ async def test_the_answer_says_why_there_is_no_token(cluster: Cluster, node: Api
     assert "the cluster has no key" in text
     assert "hunter2" not in text
     assert not node.mirror.tokens
+
+
+async def test_agents_dial_out_once_all_servers_can_take_them(cluster: Cluster, node: ApiNode, api: TestClient) -> None:
+    tags = {"dkron_server": "true", "server": "true", "rpc_addr": "192.0.2.2:6868"}
+    node.cluster.others = [Member("old", "192.0.2.2", 8946, tags)]
+    response = await api.post("/v1/join-command", json={"agent": True})
+    assert response.status == 409
+    assert "old" in (await response.json())["detail"]

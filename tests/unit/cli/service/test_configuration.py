@@ -108,3 +108,13 @@ def test_the_local_token_is_not_used_for_another_address(tmp_path, monkeypatch, 
     assert context.client == ("https://here", local, "/ca")
     assert context.create_client("https://other") == ("https://other", other, "")
     assert CommandContext(Namespace(api="https://other")).client == ("https://other", other, "")
+
+
+@pytest.mark.parametrize(
+    ("stored", "unit"), [("", ""), (f"encrypt: {KEY}\nretry-join:\n- a\n- b\nbind-addr: 0.0.0.0\n", AGENT_UNIT)]
+)
+def test_an_agent_that_dials_out_has_its_token_and_no_key(configure, stored, unit):
+    token = JoinToken("join-outbound-1", b"secret", ["https://cron.example.com"], bytes(32), "shop")
+    settings, files = configure("", stored, unit, token)
+    assert settings.dials_out
+    assert files["dkron.yml"] == f'join-token: "{token.to_text()}"\nnode-name: "shop"\n'

@@ -41,7 +41,7 @@ def variables(name: str) -> dict[str, str]:
 def nodes() -> Iterator[tuple[str, dict[str, str]]]:
     services = compose()["services"]
     for name, service in services.items():
-        if "environment" in service:
+        if name.startswith("server"):
             yield name, service["environment"]
     for name, service in compose(OUTSIDE)["services"].items():
         if name.startswith("server"):
@@ -71,7 +71,18 @@ def test_the_environment_of_a_node_is_valid(tmp_path: Path, name: str, environme
 
 def test_compose_has_three_servers_and_two_agents() -> None:
     services = compose()["services"]
-    assert sorted(services) == ["agent-1", "agent-2", "cluster-key", "server-1", "server-2", "server-3"]
+    assert sorted(services) == [
+        "agent-1",
+        "agent-2",
+        "cluster-key",
+        "server-1",
+        "server-2",
+        "server-3",
+        "token-1",
+        "token-2",
+    ]
+    for agent in ("agent-1", "agent-2"):
+        assert services[agent]["volumes"] == [f"{agent}:/var/lib/dkron"], "an agent sees neither the key nor the tokens"
     for name, service in services.items():
         used = {volume.partition(":")[0] for volume in service["volumes"]}
         assert used <= set(compose()["volumes"]), name

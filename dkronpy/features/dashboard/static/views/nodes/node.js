@@ -10,7 +10,7 @@ import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { nodePath, undrain } from '../../parts/node-actions.js';
 import { Card, Empty, Facts, Failure, Heading } from '../../parts/page.js';
-import { limitsOf, NodeState, Tags } from '../../parts/node.js';
+import { addressOf, limitsOf, NodeState, Tags } from '../../parts/node.js';
 import { PeriodFilter } from '../../parts/period.js';
 import { StateFilter } from '../../parts/run-filters.js';
 import { RunPages } from '../../parts/run-pages.js';
@@ -46,7 +46,8 @@ export function Node({ name }) {
       ${silences.length > 0 && html`<${Card} title="Silences" flush><${SilenceList} silences=${silences} /><//>`}
       <div class="halves">
         <${Fold} title="Summary"><${Facts} facts=${[
-          ['Role', node.leader ? 'server, leader' : node.server ? 'server' : 'agent'], ['Version', node.version], ['Address', node.address],
+          ['Role', node.leader ? 'server, leader' : node.server ? 'server' : 'agent'], ['Version', node.version], ['Address', addressOf(node)],
+          ['Away', node.away_since && `since ${show(node.away_since)}`],
           ['Running', node.running], ['Starting', node.ordered || ''],
           ['Drained', node.drained && `since ${show(node.drained.since)}${byPerson(node.drained.by)}`],
           ['Limits', limitsOf(node)],

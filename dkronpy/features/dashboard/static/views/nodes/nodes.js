@@ -4,9 +4,9 @@ import { get } from '../../core/api.js';
 import { connection, overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { href } from '../../core/router.js';
-import { span } from '../../core/time.js';
+import { show, span } from '../../core/time.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
-import { limitsOf, NodeState, Tags } from '../../parts/node.js';
+import { addressOf, limitsOf, NodeState, Tags } from '../../parts/node.js';
 
 export function Nodes() {
   const { data, error, reload } = useLoad((signal) => get('nodes', {}, { signal }), []);
@@ -19,7 +19,7 @@ export function Nodes() {
     ${data && html`<${Card} flush title=""><div class="scroll"><table class="table as-cards">
       <thead><tr>${['Node', 'State', 'Role', 'Version', 'Running', 'Tags'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}</tr></thead>
       <tbody>${data.map((node) => html`<tr key=${node.name}>
-        <td class="first"><a class="name opens" href=${href(['nodes', node.name])}>${node.name}</a><div class="muted small">${node.address}</div></td>
+        <td class="first"><a class="name opens" href=${href(['nodes', node.name])}>${node.name}</a><div class="muted small">${addressOf(node)}${node.away_since && `, away since ${show(node.away_since)}`}</div></td>
         <td><${NodeState} node=${node} /></td>
         <td>${node.leader ? html`<span class="pill busy">leader</span>` : node.server ? 'server' : 'agent'}</td>
         <td>${node.version}</td>
