@@ -1,7 +1,6 @@
 """Runs the leader's main loop: plan a step, commit it to the store, and only then act on it.
 
-A step is a batch of scheduling decisions, and a fire is a time at which a job is due. The mirror is the server's
-in-memory copy of the store."""
+A step is a batch of scheduling decisions. The mirror is the server's in-memory copy of the store."""
 
 import asyncio
 import logging

@@ -121,7 +121,7 @@ class LeaderView:
         return load.bottleneck if load.is_overloaded else None
 
     async def rows(self, limit: int | None = None) -> list[JobRow]:
-        """Return the figures of all jobs except shadow jobs, or of the first `limit` of them."""
+        """Return the statistics of all jobs except shadow jobs, or of the first `limit` of them."""
         exported = (name for name in self.scheduler.jobs if name not in self.scheduler.shadows)
         return [row async for row in cooperatively(self.statistics.rows([*islice(exported, limit)]))]
 

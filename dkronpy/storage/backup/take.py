@@ -2,7 +2,7 @@
 
 Servers may keep writing. So the store is listed page by page, then a marker is written, and a watch from the first page
 on supplies all changes up to the marker. The history is read afterwards, without the executions that a restored cluster
-would schedule or start again. A fire is a time at which a job is due, and a `group` is the id of a run."""
+would schedule or start again. A `group` is the id of a run."""
 
 import uuid
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -256,9 +256,9 @@ class _BackupSnapshot:
             return None
         if stored.figures.version <= state.figures.version:
             return stored
-        figures = replace(state.figures, recent=b"")
+        statistics = replace(state.figures, recent=b"")
         last = last_finished_execution(state)
-        return replace(stored, success=state.success_count, failed=state.error_count, figures=figures, last=last)
+        return replace(stored, success=state.success_count, failed=state.error_count, figures=statistics, last=last)
 
     def _is_of_later_job(self, execution: Execution) -> bool:
         """Return whether a recent execution's job was created after this state. Nothing would ever delete its runs."""

@@ -1,8 +1,7 @@
 """Defines `History`, the interface of the database of finished executions, their output and the audit log.
 
 An execution is one attempt of a job's run on one node. Its `group` identifies the run, and is a time in nanoseconds,
-usually the time at which the run was due. A fire is a time at which a job is due. A fire that was skipped or missed is
-also recorded as an execution."""
+usually the time at which the run was due. A fire that was skipped or missed is also recorded as an execution."""
 
 import binascii
 from abc import ABC, abstractmethod

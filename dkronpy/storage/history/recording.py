@@ -1,7 +1,7 @@
 """Writes and deletes executions in a history's database, by the rules in `rules.py`.
 
-A fire (a time at which a job was due) that was skipped or missed has a record too. To save space, old records of that
-kind are merged with their neighbours. A job's merge limit is the newest run id (`group`) up to which that is done."""
+A fire that was skipped or missed has a record too. To save space, old records of that kind are merged with their
+neighbours. A job's merge limit is the newest run id (`group`) up to which that is done."""
 
 from collections.abc import Sequence
 

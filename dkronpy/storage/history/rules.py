@@ -1,7 +1,7 @@
 """The rules that all history backends share: which record replaces another, and what is counted, kept and merged.
 
-An execution's `group` is the id of its run, and also a time. A fire is a time at which a job was due. Fires that were
-skipped or missed have records too, and consecutive records of that kind can be merged into one."""
+An execution's `group` is the id of its run, and also a time. Fires that were skipped or missed have records too, and
+consecutive records of that kind can be merged into one."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence

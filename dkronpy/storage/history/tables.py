@@ -1,7 +1,7 @@
 """Defines `Tables`, the operations that a history needs from a database. The logic on top of them is the same for all
 databases, and is in `recording.py`, `output.py` and `pruning.py`.
 
-A `group` is the id of a run, and also a time. A fire is a time at which a job was due."""
+A `group` is the id of a run, and also a time."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence

@@ -1,7 +1,7 @@
 """The record of an execution, which is one attempt to run a job on one node.
 
-A run consists of all executions that one trigger or one fire (a time at which the schedule is due) starts. A fire that
-was skipped or missed is also recorded as an execution."""
+A run consists of all executions that one trigger or one fire starts. A fire that was skipped or missed is also recorded
+as an execution."""
 
 import re
 from enum import StrEnum

@@ -70,21 +70,21 @@ class Join:
     kinship: Kinship
     under_way: Sequence[ParentRun] = ()
 
-    def note_sampled(self, met: Sequence[ParentRun], new: ParentRun) -> ParentRun:
+    def note_sampled(self, parent_runs: Sequence[ParentRun], new: ParentRun) -> ParentRun:
         """Return the new run with a note of the other families that have run more often than the job can follow."""
         sampled = set(new.chain.sampled)
         for family in self.kinship.families:
             if new.job in family:
                 continue
-            ends = [cycle.ended for cycle in self._find_cycles(family, met) if not cycle.is_for_past]
+            ends = [cycle.ended for cycle in self._find_cycles(family, parent_runs) if not cycle.is_for_past]
             if len(ends) > 1 or any(end < new.at - self.dependency.window for end in ends):
                 sampled |= self.kinship.lines_of(family)
         return replace(new, chain=replace(new.chain, sampled=tuple(sorted(sampled))))
 
-    def match(self, met: Sequence[ParentRun], new: ParentRun) -> tuple[list[ParentRun], list[Cycle]]:
-        """Add a parent's `new` run to the runs that have `met` their conditions. Return the runs that still wait, and
+    def match(self, parent_runs: Sequence[ParentRun], new: ParentRun) -> tuple[list[ParentRun], list[Cycle]]:
+        """Add a parent's `new` run to the runs that have met their conditions. Return the runs that still wait, and
         one cycle of each family if the job starts."""
-        waiting = {run.key: run for run in (*met, new) if run.job in self.kinship.lines}
+        waiting = {run.key: run for run in (*parent_runs, new) if run.job in self.kinship.lines}
         sides = {
             run.key: run
             for run in new.chain.side_runs

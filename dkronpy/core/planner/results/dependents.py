@@ -101,8 +101,8 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
         if name in scheduler.dependents:
             parent = join.note_sampled(state.met, parent)
         waiting, cycles = join.match(state.met, parent)
-        met = join.limit([with_side_runs(run, sides) if run is parent else run for run in waiting])
-        step.set_state(scheduler.states, name, replace(state, met=met))
+        parent_runs = join.limit([with_side_runs(run, sides) if run is parent else run for run in waiting])
+        step.set_state(scheduler.states, name, replace(state, met=parent_runs))
         if cycles:
             runs = {run.job: run for cycle in cycles for run in cycle.runs}
             _add_trigger(scheduler, step, name, [runs[each] for each in dependency.names], inherit_chain(cycles), at)

@@ -75,11 +75,11 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def own_state(self, state: JobState) -> JobState:
         """Return the state of the renamed job itself, which notes the name that its open incidents have."""
-        if (told := state.told) is None:
+        if (notified := state.told) is None:
             return state
-        after = replace(told.after, opened_as=told.after.opened_as or self.old)
-        before = replace(told.before, opened_as=told.before.opened_as or self.old)
-        return replace(state, told=replace(told, after=after, before=before))
+        after = replace(notified.after, opened_as=notified.after.opened_as or self.old)
+        before = replace(notified.before, opened_as=notified.before.opened_as or self.old)
+        return replace(state, told=replace(notified, after=after, before=before))
 
     def run(self, run: RunRecord) -> RunRecord:
         executions = tuple(map(self.execution, run.executions))

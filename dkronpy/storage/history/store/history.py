@@ -1,7 +1,7 @@
 """Keeps the history of executions in the cluster's key-value store, and applies the retention policy there.
 
-A `group` is the id of a run. Old records of skipped or missed fires (times at which a job was due) are merged with
-their neighbours, up to a group that is called the job's merge limit."""
+A `group` is the id of a run. Old records of skipped or missed fires are merged with their neighbours, up to a group
+that is called the job's merge limit."""
 
 import itertools
 from collections.abc import Awaitable, Callable, Collection, Generator, Mapping, Sequence

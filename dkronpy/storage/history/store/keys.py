@@ -1,7 +1,7 @@
 """Defines the keys of a history that lives in the key-value store, and models one job's records for pruning.
 
-A `group` is the id of a run, and also a time. A fire is a time at which a job was due. Old records of skipped or missed
-fires are merged with their neighbours, up to a group that is called the job's merge limit."""
+A `group` is the id of a run, and also a time. Old records of skipped or missed fires are merged with their neighbours,
+up to a group that is called the job's merge limit."""
 
 from array import array
 from bisect import bisect_left, insort
