@@ -51,10 +51,10 @@ function Form({ name, opened }) {
   // A level takes along only what the form shows for it. The limits come back with a level that writes.
   const kept = useRef({});
   const turn = (level) => {
-    const { users, executors, output } = draft;
+    const { users, executors } = draft;
     if (writes(draft.level)) kept.current = { users, executors };
     const limits = !writes(level) ? { users: [], executors: [] } : kept.current;
-    form.changeAll({ ...draft, ...limits, level, output: output === (level === 'viewer') ? output : null });
+    form.changeAll({ ...draft, ...limits, level });
   };
   const remove = async () => {
     if (!(await confirmDeletion('role', name, 'Who has it loses what it allows.', () => findTokens(name)))) return;

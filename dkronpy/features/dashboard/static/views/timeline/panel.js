@@ -37,7 +37,7 @@ export function Panel({ title, fields, actions, answer: { error, fresh }, fault,
   const why = fault || (error && (error.errors?.[0]?.message ?? error.message));
   return html`<section class="tl-panel" aria-label="What if">
     <div class="stack-small"><h2>${title}</h2><div class="tl-fields">${fields}</div></div>
-    <div class="tl-answer" role="status" aria-busy=${!fresh} tabindex="0">${why ? html`<p class="tone-warn">${why[0].toUpperCase()}${why.slice(1)}</p>` : children}</div>
+    <div class="tl-answer" role="status" aria-busy=${!fresh && !fault} tabindex="0">${why ? html`<p class="tone-warn">${why[0].toUpperCase()}${why.slice(1)}</p>` : children}</div>
     <div class="tl-actions">${actions}</div>
   </section>`;
 }
