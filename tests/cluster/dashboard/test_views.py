@@ -196,13 +196,13 @@ def test_use_by_keyboard(filled: Dashboard, dashboard: Dashboard) -> None:
     until(lambda: browser.script("return document.activeElement.id") == "main", 60, "the focus is in the new view")
     browser.find("summary", "More")
     browser.script("document.querySelector('.menu summary').focus()")
-    for leave in (lambda: browser.press("Escape"), lambda: browser.click("dialog button", "Cancel")):
+    for leave in (lambda: browser.press("Escape"), lambda: browser.click("dialog button", "Close")):
         browser.press("Enter")
         browser.find("button", "Delete")
         for _ in range(4):  # Disable, Clone, Rename, Delete
             browser.press("Tab")
         browser.press("Enter")
-        browser.find("dialog[open]", "Delete view-good?")
+        browser.find("dialog[open]", "view-good can’t be deleted")  # it has a dependent
         leave()
         browser.until("!document.querySelector('dialog')")
         until(lambda: focused(browser) == "More", 60, "the focus returns to the menu")
