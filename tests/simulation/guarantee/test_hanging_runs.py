@@ -20,7 +20,7 @@ from tests.simulation.guarantee.test_overload import small_limits as small_limit
 
 
 def with_hanging_runs(monkeypatch: pytest.MonkeyPatch, *, priority: int) -> SlowWorld:
-    """Return a cluster that one job has swamped with runs that don't end."""
+    """Return a cluster that one job has filled with runs that don't end."""
     monkeypatch.setattr(control, "MAX_RUNS_IN_FLIGHT", 40)
     world = SlowWorld(1)
     world.take_lead()
@@ -31,7 +31,7 @@ def with_hanging_runs(monkeypatch: pytest.MonkeyPatch, *, priority: int) -> Slow
     return world
 
 
-def test_important_jobs_stay_on_time_while_hanging_runs_swamp_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_important_jobs_stay_on_time_while_hanging_runs_fill_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     world = with_hanging_runs(monkeypatch, priority=0)
     world.put(Job("x-urgent", 0, schedule="* * * * * *", notify=URGENT))
     world.put(Job("x-important", 0, schedule="* * * * * *", priority=1))
@@ -57,7 +57,7 @@ def end_hanging_runs(world: SlowWorld) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("downtime", [2, 40])
-def test_a_new_leader_of_a_swamped_cluster_starts_queued_and_manual_runs(monkeypatch, downtime: int) -> None:
+def test_a_new_leader_of_a_full_cluster_starts_queued_and_manual_runs(monkeypatch, downtime: int) -> None:
     """The cursor is so old that every job has a backlog, which must be decided before such runs start."""
     world = with_hanging_runs(monkeypatch, priority=0)
     job = Job("important", 0, schedule="* * * * * *", priority=1, catchup=Catchup(600 * SECOND))
@@ -95,7 +95,7 @@ def test_a_hanging_job_with_a_priority_leaves_urgent_jobs_their_reserve(monkeypa
     assert len(world.delays("urgent")) >= 9
 
 
-def test_fires_that_expire_in_a_swamped_cluster_are_recorded_as_missed(monkeypatch) -> None:
+def test_fires_that_expire_in_a_full_cluster_are_recorded_as_missed(monkeypatch) -> None:
     world = with_hanging_runs(monkeypatch, priority=0)
     world.advance(40 * SECOND)
     assert count_missed(world, "hangs") >= 60
@@ -117,7 +117,7 @@ def count_missed(world: SlowWorld, prefix: str) -> int:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(2, full=60))
-def test_every_fire_has_one_outcome_when_leaders_change_in_a_swamped_cluster(monkeypatch, seed):
+def test_every_fire_has_one_outcome_when_leaders_change_in_a_full_cluster(monkeypatch, seed):
     monkeypatch.setattr(control, "MAX_RUNS_IN_FLIGHT", 8)
     world = CrashingWorld(9000 + seed)
     world.duration = 10**6 * SECOND

@@ -1,7 +1,7 @@
 """Adopts edits of jobs: switches the leader to a job's new definition, or removes a deleted job.
 
-The leader sees an edit some time after it was made. So it first decides the job's past fires, each by
-the definition that applied at that time."""
+The leader sees an edit some time after it was made. So it first decides the job's past fires, each by the definition
+that applied at that time."""
 
 from collections.abc import Sequence
 from itertools import islice, pairwise, zip_longest

@@ -10,8 +10,6 @@ from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
 from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.core.values.units import DurationNs, TimeNs
 
-# ---- How long a job's successful runs usually take.
-
 DURATION_SAMPLE_SIZE: Final = 5
 """The number of successful runs from which a job's usual duration is computed."""
 
@@ -32,9 +30,6 @@ def _recent_durations(state: JobState) -> tuple[DurationNs, ...]:
     if state.durations or min(state.success_count, statistics.observed) < DURATION_SAMPLE_SIZE:
         return state.durations
     return (statistics.run_time // statistics.observed,) * DURATION_SAMPLE_SIZE
-
-
-# ---- A job's counters and statistics.
 
 
 def count_execution(state: JobState, execution: Execution, digested: DigestPosition) -> JobState:

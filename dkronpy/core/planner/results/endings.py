@@ -1,7 +1,7 @@
 """Applies the results that nodes report: ends and counts executions, plans retries, and ends runs.
 
-A finished run stays in the store until the history
-(the database of past runs) holds it. A "check" is a job whose exit code is a Nagios status."""
+A finished run stays in the store until the history (the database of past runs) holds it. A "check" is a job whose exit
+code is a Nagios status."""
 
 import heapq
 from collections.abc import Container

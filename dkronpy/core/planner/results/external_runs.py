@@ -1,7 +1,7 @@
 """Tracks external jobs, which another scheduler starts and whose hosts report the runs.
 
-Each fire of such a job waits in the run queue as a placeholder, and is missed if no report arrives. A
-reported run replaces the placeholder of its fire. If it matches no fire, it counts as a manual run."""
+Each fire of such a job waits in the run queue as a placeholder, and is missed if no report arrives. A reported run
+replaces the placeholder of its fire. If it matches no fire, it counts as a manual run."""
 
 from functools import partial
 from typing import Final

@@ -1,7 +1,7 @@
 """The job definitions that the leader schedules by, and the edits that it has yet to adopt (switch to).
 
-The cursor marks up to which fire the leader has decided. Before the leader
-adopts an edit, it must decide the job's backlog: its past fires that have no outcome yet."""
+The cursor marks up to which fire the leader has decided. Before the leader adopts an edit, it must decide the job's
+backlog: its past fires that have no outcome yet."""
 
 from collections import deque
 from collections.abc import Container, Iterator, Mapping, Sequence

@@ -1,8 +1,8 @@
 """Corrects what a leader decided while its clock was ahead.
 
-Such a leader has handled fires that are not due yet, and has moved the cursor, which marks its
-progress, into the future. The cursor is set back. Fires that ran are remembered, so that they do not run again. The
-records of the other fires are deleted, so that they are decided again. No other stored time stays in the future."""
+Such a leader has handled fires that are not due yet, and has moved the cursor, which marks its progress, into the
+future. The cursor is set back. Fires that ran are remembered, so that they do not run again. The records of the other
+fires are deleted, so that they are decided again. No other stored time stays in the future."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,5 +1,5 @@
-"""Early fires are decided although they lie ahead of the cursor: the leader's clock was ahead, or they have
-overtaken other fires while the cluster was behind.
+"""Early fires are decided although they lie ahead of the cursor: the leader's clock was ahead, or they have overtaken
+other fires while the cluster was behind.
 
 They are stored packed: a day of a job that runs every second takes about a kilobyte."""
 
