@@ -36,7 +36,8 @@ class AgentDirectory:
         self._on_change()
 
     def add_to(self, peers: Sequence[Member]) -> Sequence[Member]:
-        """Return all members. An agent that has changed over replaces the failed node that gossip still remembers."""
+        """Return all members. An enrolled agent hides a worker of the same name that gossip knows. Otherwise it could
+        get the runs that were planned for that worker's tags."""
         mirror = self._catalog.mirror
         if not (enrolments := mirror.table(mirror.keys.enrolment)):
             return peers
@@ -46,7 +47,12 @@ class AgentDirectory:
             revocation = self._catalog.enrolments.revocations.get
             members = (to_member(name, one.value, revocation(name), now) for name, one in sorted(enrolments.items()))
             self._members = {member.name: member for member in members if member is not None}
-        kept = [peer for peer in peers if peer.is_alive or peer.is_server or peer.name not in self._members]
+        is_enrolled = self._catalog.enrolments.find
+
+        def prevails(peer: Member) -> bool:
+            return peer.is_server or peer.name not in self._members or (peer.is_alive and not is_enrolled(peer.name))
+
+        kept = [*filter(prevails, peers)]
         agents = self._members.copy()
         for peer in kept:
             agents.pop(peer.name, None)

@@ -53,7 +53,10 @@ class OutboundSession:
 
     encrypted = True
 
-    def __init__(self, channel: RpcChannel[FromAgent], enrolment: Enrolment, presence: Presence) -> None:
+    def __init__(
+        self, channel: RpcChannel[FromAgent], enrolment: Enrolment, presence: Presence, is_server: Callable[[str], bool]
+    ) -> None:
+        self._is_server = is_server
         self.node = channel.peer
         self.key = enrolment.key
         self.presence = presence
@@ -68,7 +71,9 @@ class OutboundSession:
         return self
 
     def send(self, message: ToNode) -> None:
-        if self._held or self._find_new_secrets(message):
+        if isinstance(message, DispatchBatch) and self._is_server(self.node):  # A new server has taken its name.
+            self.close()
+        elif self._held or self._find_new_secrets(message):
             self._held.append(message)
             self._is_holding.set()
         else:
@@ -177,7 +182,7 @@ class AgentHub:
             self._catalog.auditor.record(node, AuditAction.CHANGED, ObjectKind.NODE, node, detail)
         self._missed_since.pop(node, None)
         await self._enrolments.note_presence(node, key, presence)
-        return OutboundSession(tunnel.open_channel(node, FromAgent), enrolment, presence)
+        return OutboundSession(tunnel.open_channel(node, FromAgent), enrolment, presence, self._is_server)
 
     def _authorize(self, node: str, key: str) -> Enrolment | Denial:
         enrolment = self._enrolments.find(node)
@@ -185,10 +190,10 @@ class AgentHub:
             return self._audit_refusal(
                 node, "its key was revoked or replaced, or is unknown: it needs a new join token"
             )
-        if (peer := self._find_peer(node)) is not None and peer.is_alive:
-            # Right after an agent has changed over, gossip may not have missed it yet.
-            return replace(self._audit_refusal(node, "a node that gossips runs under its name"), may_end_soon=True)
-        return enrolment
+        return self._audit_refusal(node, "a server has its name") if self._is_server(node) else enrolment
+
+    def _is_server(self, node: str) -> bool:
+        return any(peer.name == node and peer.is_server for peer in self._peers())
 
     async def _enrol(self, request: EnrolmentRequest, address: str) -> dialling.Enrolled | Denial:
         node = by = ""

@@ -19,6 +19,7 @@ from dkronpy.cluster.dialling.tunnel import MAX_CHUNK_BYTES, Tunnel, close_socke
 from dkronpy.cluster.rpc.app import AGENTS_PATH
 from dkronpy.cluster.rpc.channel import ChannelError
 from dkronpy.cluster.rpc.join_token import JoinError, JoinToken
+from dkronpy.runner.child import run_child
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.files.durable import replace_file
 from dkronpy.util.net.proxies import explain_proxy_error, proxy_middleware
@@ -50,7 +51,7 @@ class Identity(msgspec.Struct, frozen=True):
 
 def _key_files(data_dir: Path, token: str) -> tuple[Path, Path]:
     """Return the certificate and the key. Each token has its own, so a failed enrolment leaves the last one intact."""
-    folder = (data_dir / IDENTITY_FILE).parent
+    folder = (data_dir.absolute() / IDENTITY_FILE).parent
     return folder / f"{token}.crt", folder / f"{token}.key"
 
 
@@ -113,7 +114,7 @@ def take_turns(preferred: str, urls: Sequence[str]) -> Iterator[str]:
 async def enrol(data_dir: Path, token: JoinToken, node: str, tags: Mapping[str, str]) -> Identity:
     """Make a key, and wait until a server has certified it. Raises JoinError and OSError."""
     certificate_file, key_file = _key_files(data_dir, token.name)
-    request = EnrolmentRequest(token.name, token.secret, _ensure_key(key_file), node, dict(tags))
+    request = EnrolmentRequest(token.name, token.secret, await _ensure_key(key_file), node, dict(tags))
     answer = await _ask_until_answered(token, request)
     if isinstance(answer, Denial):
         raise JoinError(f"the cluster refuses this machine: {answer.reason}. See dkron cluster join-command --agent")
@@ -125,22 +126,22 @@ async def enrol(data_dir: Path, token: JoinToken, node: str, tags: Mapping[str, 
         (data_dir / "spool" / "epoch").unlink(missing_ok=True)
     identity = Identity(answer.node, token.name, token.servers, token.addresses)
     identity.save(data_dir)
-    for file in {*key_file.parent.iterdir()} - {certificate_file, key_file, data_dir / IDENTITY_FILE}:
+    for file in {*key_file.parent.iterdir()} - {
+        certificate_file,
+        key_file,
+        key_file.with_name(Path(IDENTITY_FILE).name),
+    }:
         file.unlink()
     return identity
 
 
-def _ensure_key(file: Path) -> bytes:
+async def _ensure_key(file: Path) -> bytes:
     """Return the public key. The key is saved first, so that the machine can ask again if the answer gets lost."""
-    from cryptography.hazmat.primitives import serialization  # An enrolled agent does without this memory.
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-
-    if not file.exists():
-        file.parent.mkdir(mode=0o700, exist_ok=True)
-        form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-        replace_file(file, Ed25519PrivateKey.generate().private_bytes(*form).decode())
-    key = serialization.load_pem_private_key(file.read_bytes(), None)
-    return key.public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
+    done = await run_child("dkronpy.cluster.dialling.keygen", str(file), stdin=b"", stderr=asyncio.subprocess.PIPE)
+    if done.returncode:
+        reason = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise JoinError(f"can't make this machine's key in {file}: {reason}")
+    return bytes.fromhex(done.stdout.decode())
 
 
 async def _ask_until_answered(token: JoinToken, request: EnrolmentRequest) -> Enrolled | Denial:

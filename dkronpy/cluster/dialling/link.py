@@ -60,7 +60,7 @@ class LeaderLink:
                 try:
                     denial = await self._connect(session, url)
                     problem = f"the cluster refuses this node: {denial.reason}"
-                    delay = self._backoff.next_delay() if denial.may_end_soon else DENIED_RETRY_SECONDS
+                    delay = DENIED_RETRY_SECONDS
                 except CONNECTION_ERRORS as error:
                     problem = identities.describe_failure(url, error)
                     delay = self._backoff.next_delay()

@@ -35,7 +35,6 @@ class Greeting(msgspec.Struct, frozen=True, tag="greeting"):
 
 class Denial(msgspec.Struct, frozen=True, tag="denial"):
     reason: str
-    may_end_soon: bool = False
 
 
 class StatusRequest(msgspec.Struct, frozen=True, tag="probe", array_like=True):

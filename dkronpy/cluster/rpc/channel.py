@@ -11,8 +11,6 @@ from typing import Any, Protocol
 
 import msgspec
 from aiohttp import ClientWebSocketResponse, WSMessage, WSMsgType, web
-from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from dkronpy.cluster.rpc.app import PROTOCOL_NEWEST, PROTOCOL_OLDEST
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -88,7 +86,11 @@ class FrameCipher:
     """Encrypts or decrypts the frames of one direction, in order."""
 
     def __init__(self, key: bytes) -> None:
+        from cryptography.exceptions import InvalidTag  # An agent that dials out does without these 8 MB.
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
         self._cipher = AESGCM(key)
+        self._invalid_tag = InvalidTag
         self._count = 0
 
     def encrypt(self, frame: bytes) -> bytes:
@@ -98,7 +100,7 @@ class FrameCipher:
         """Decrypt the next frame. Raises AuthenticationError if it is not the one that was sent next."""
         try:
             return self._cipher.decrypt(self._next_nonce(), ciphertext, None)
-        except InvalidTag:
+        except self._invalid_tag:
             raise AuthenticationError("a frame was changed, repeated or left out on its way") from None
 
     def _next_nonce(self) -> bytes:

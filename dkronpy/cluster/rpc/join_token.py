@@ -9,15 +9,17 @@ import base64
 import zlib
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Final, Self
+from typing import TYPE_CHECKING, Final, Self
 
 import msgspec
 
-from dkronpy.cluster.rpc.certificates import RpcTls
 from dkronpy.cluster.rpc.channel import AuthenticationError, ChannelError
 from dkronpy.cluster.rpc.dialer import Dialer, open_session, rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
 from dkronpy.core.model.nodes.member import NODE_NAME_PATTERN, Member
+
+if TYPE_CHECKING:
+    from dkronpy.cluster.rpc.certificates import RpcTls
 
 PATH: Final = "/lanes/join/{name}"
 TIMEOUT_SECONDS: Final = 10.0

@@ -220,6 +220,17 @@ def test_an_agent_that_has_gossiped_changes_over_in_place(shared, make_agent, ma
     assert not (old.data / "gossip").exists()
 
 
+async def test_an_agent_never_gets_the_tags_of_a_later_node_with_its_name(shared, make_agent, tmp_path) -> None:
+    await identity.enrol(tmp_path, issue(shared), "db2", {})
+    options = ["--server=false", "--node-name=db2", "--tag=role=db", f"--encrypt={KEY}"]
+    later = make_agent("db2", options=[*options, f"--retry-join={HOST}:{shared.gossip_port}"])
+    later.launch()
+    await eventually(lambda: "joined through" in later.logged())
+    assert member(shared, "db2")["Tags"]["role"] == "dkron"
+    shared.post("/v1/nodes/db2/revoke")
+    await eventually(lambda: member(shared, "db2")["Tags"]["role"] == "db")
+
+
 async def test_a_new_cluster_key_locks_nobody_out_and_a_restore_lets_nobody_in(make_agent, tmp_path) -> None:
     server = make_agent(options=[f"--encrypt={KEY}"]).start()
     for name in ("off", "stolen"):

@@ -58,6 +58,11 @@ def test_a_worker_loads_only_what_it_needs() -> None:
     assert not NOT_FOR_IDLE_WORKERS.intersection(modules)
 
 
+def test_an_agent_that_dials_out_does_without_gossips_encryption() -> None:
+    modules = list_modules("import sys, dkronpy.cli.main, dkronpy.agent.dialling; print(*sys.modules)")
+    assert not (ONLY_FOR_SERVERS | {"cryptography", "dkronpy.cluster.gossip.gossip"}).intersection(modules)
+
+
 def test_a_runner_loads_only_what_it_needs() -> None:
     modules = list_modules("import sys, dkronpy.runner.__main__; print(*sys.modules)")
     assert "dkronpy.runner.supervisor" in modules
