@@ -6262,6 +6262,8 @@ components:
             "web:2"` picks two of them. Without tags, the job runs on one node. If it has parents, it gets their tags with the count 1.'
         every_node: {type: boolean, nullable: true, description: 'Runs a job without tags on every node instead of one. If you omit this
             field, a job that runs on every node keeps doing so.'}
+        same_node: {type: boolean, nullable: true, description: 'Runs the job on the node where its parent''s run was, or on all its nodes,
+            and waits if one is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly one parent.'}
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
@@ -6497,6 +6499,8 @@ components:
             "web:2"` picks two of them. Without tags, the job runs on one node. If it has parents, it gets their tags with the count 1.'
         every_node: {type: boolean, nullable: true, description: 'Runs a job without tags on every node instead of one. If you omit this
             field, a job that runs on every node keeps doing so.'}
+        same_node: {type: boolean, nullable: true, description: 'Runs the job on the node where its parent''s run was, or on all its nodes,
+            and waits if one is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly one parent.'}
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
@@ -6693,10 +6697,10 @@ components:
       description: A job with its state.
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
-        starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, retry, catchup, queue_limit,
-        concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes, intended, source, removed_from,
-        created_at, updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage,
-        applied_set, pruned]
+        starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, same_node, retry,
+        catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes, intended,
+        source, removed_from, created_at, updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced, taken_by,
+        blocked_by, outage, applied_set, pruned]
       properties:
         id: {type: string}
         name: {type: string}
@@ -6761,6 +6765,7 @@ components:
         hash_id: {type: string}
         shadow: {type: boolean}
         every_node: {type: boolean, nullable: true}
+        same_node: {type: boolean}
         retry:
           type: object
           properties:

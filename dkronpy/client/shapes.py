@@ -802,6 +802,7 @@ class Job(TypedDict):
     hash_id: str
     shadow: bool
     every_node: bool | None
+    same_node: bool
     retry: dict[str, Any]
     catchup: dict[str, str]
     queue_limit: int

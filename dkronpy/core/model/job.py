@@ -53,6 +53,8 @@ TIMING_FIELDS: Final = (
     "expires_at",
 )  # fmt: skip
 """The fields that decide when a job fires."""
+FENCE_TAG: Final = "dkron_needs_release"
+"""A tag that no node has. The store has it in jobs that release 0.4.0 would start without heeding a newer field."""
 
 
 class Concurrency(StrEnum):
@@ -231,6 +233,9 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     every_node: bool | None = None
     """Runs a job without tags on every node instead of one. If you omit this field, a job that runs on every node keeps
     doing so."""
+    same_node: bool = False
+    """Runs the job on the node where its parent's run was, or on all its nodes, and waits if one is away. A run that
+    you start by hand gets the node where the parent ran last. The job needs exactly one parent."""
     metadata: ValueMap = {}
     """Your own labels, for filters and folders. The dashboard shows URLs as links."""
     retries: Annotated[int, Field(ge=0, le=MAX_RETRIES)] = 0
@@ -312,6 +317,14 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         if self.stored_disabled:
             msgspec.structs.force_setattr(self, "disabled", False)
             msgspec.structs.force_setattr(self, "stored_disabled", False)
+        if FENCE_TAG in self.tags and self.is_fenced:
+            tags = {name: value for name, value in self.tags.items() if name != FENCE_TAG}
+            msgspec.structs.force_setattr(self, "tags", tags)
+
+    @property
+    def is_fenced(self) -> bool:
+        """Whether the job is stored with `FENCE_TAG`."""
+        return self.same_node
 
     @property
     def awaits_cutover(self) -> bool:
@@ -420,6 +433,10 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
         yield "schedule", "is missing: write one such as @every 10s or 0 30 2 * * *, or name a parent_job"
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
+    if job.same_node and len(job.parents) != 1:
+        yield "same_node", "needs exactly one parent: name it in depends_on, or choose the node with tags"
+    if job.same_node and job.retry.on is RetryTarget.ANY:
+        yield "retry.on", "can't be any with same_node: remove one of them"
     runs_untriggered = not job.runs_only_on_request
     envs = [entry.env for entry in job.schedules]
     yield from find_parameter_problems(job.parameters, needs_defaults=runs_untriggered, schedule_envs=envs)

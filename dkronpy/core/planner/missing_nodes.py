@@ -63,14 +63,13 @@ class Blocker:
 
 def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
     """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size.
-    A rerun that names its nodes needs all of them."""
+    A run with `required_nodes` needs all of them."""
     try:
         matches = scheduler.nodes.candidates.for_job(job)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
-    if run is not None and run.origin is not None and run.origin.nodes:
-        nodes = list(run.origin.nodes)
+    if run is not None and (nodes := list(required_nodes(scheduler, job, run))):
         if unfit := sorted(set(nodes).difference(matches.alive, dict(matches.absent))):
             detail = f"{join_names_with_verb(unfit, 'has', 'have')} left, or can no longer run the job"
             return [], Blocker(Reason.NO_TARGET, detail)
@@ -93,6 +92,17 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
     return nodes, None
 
 
+def required_nodes(scheduler: SchedulerState, job: Job, run: Execution) -> Sequence[str]:
+    """Return the nodes that a rerun names, or that `same_node` asks for. Without any, the job's tags pick them."""
+    named = () if run.origin is None else run.origin.nodes
+    if not job.same_node:
+        return named
+    nodes = [node for parent in (run.origin.parents if run.origin else ()) for node in parent.nodes]
+    if not nodes and (last := last_finished_execution(scheduler.state(job.parents[0]))):
+        return named or [parse_execution_id(last.id)[2]]
+    return [node for node in named if node in nodes] or nodes
+
+
 def _max_nodes(job: Job, run: Execution | None, nodes: Sequence[str]) -> int:
     if run is None or len(nodes) <= _MAX_NODES_WITHOUT_SIZE_CHECK:
         return MAX_EXECUTIONS_PER_RUN
@@ -103,7 +113,7 @@ def _max_nodes(job: Job, run: Execution | None, nodes: Sequence[str]) -> int:
 def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picked: Sequence[str]) -> list[str]:
     """Return the absent nodes that a run needs in addition to those that `find_nodes` has picked."""
     awaited = scheduler.nodes.candidates.for_job(job).awaited
-    if not awaited or (run.origin is not None and run.origin.nodes):
+    if not awaited or required_nodes(scheduler, job, run):
         return []
     count = node_count(job) or MAX_EXECUTIONS_PER_RUN
     if len(picked) >= count:
@@ -115,10 +125,10 @@ def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picke
 
 
 def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
-    """Return the job's oldest queued run, except for reruns that wait for their nodes: the others don't need those."""
+    """Return the job's oldest queued run, except for runs that wait for nodes which the others don't need."""
     for group in scheduler.queue.by_job.get(job.name, ()):
         run = scheduler.runs.placeholder(job.name, group)
-        awaits_own_nodes = run.not_before and run.origin is not None and run.origin.nodes
+        awaits_own_nodes = run.not_before and required_nodes(scheduler, job, run)
         if not awaits_own_nodes or find_nodes(scheduler, job, run)[1] is None:
             return run
     return None

@@ -64,7 +64,7 @@ def _move(scheduler: SchedulerState, step: Step, execution: Execution, reason: s
 
 def _may_change_node(job: Job, execution: Execution) -> bool:
     """Return whether the job runs on only some of the matching nodes, and this attempt is not tied to one."""
-    if job.shadow or (execution.attempt > 1 and job.retry.on is not RetryTarget.ANY):
+    if job.shadow or job.same_node or (execution.attempt > 1 and job.retry.on is not RetryTarget.ANY):
         return False
     try:
         return node_count(job) is not None

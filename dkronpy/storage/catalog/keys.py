@@ -14,7 +14,7 @@ from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.deleted_job import DeletedJob
-from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job import FENCE_TAG, Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.enrolment import Authority, Enrolment, Revocation
 from dkronpy.core.model.nodes.limits import NodeLimits
@@ -38,7 +38,18 @@ from dkronpy.storage.catalog.kinds import (
     SingletonKind,
 )
 
-encode: Final = msgspec.json.Encoder().encode
+_encode: Final = msgspec.json.Encoder().encode
+
+
+def encode(record: object) -> bytes:
+    """Return a record as the store keeps it. Release 0.4.0 ignores fields that it doesn't know, so a job that must not
+    run without them gets a tag for which such a leader finds no node."""
+    job = getattr(record, "job", record)
+    if type(job) is Job and job.is_fenced:
+        fenced = msgspec.to_builtins(job) | {"tags": job.tags | {FENCE_TAG: "0.5.0"}}
+        record = fenced if job is record else msgspec.to_builtins(record) | {"job": fenced}
+    return _encode(record)
+
 
 LOCAL_LIFE_CYCLE: Final = LifeCycle(
     OnBackup.RESTORED, OnJoin.MOVED, OnStandby.NOT_COPIED, OnDelete.UNRELATED, OnDelete.UNRELATED

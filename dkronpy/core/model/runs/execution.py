@@ -80,6 +80,8 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether parameters or return data were lost, because they were invalid or there was no room for them."""
     chain: ChainContext = NO_CHAIN
     """It is only kept until the dependent job starts."""
+    nodes: tuple[str, ...] = ()
+    """Where it ran. Only a dependent job with `same_node` is told."""
 
     @property
     def key(self) -> tuple[str, int]:

@@ -71,7 +71,9 @@ def _trigger_dependents(scheduler: SchedulerState, step: Step, run: Run, now: Ti
     while run.dependents and step.has_room(3):
         name = run.dependents[0]
         run.dependents = run.dependents[1:]
-        trigger_dependent(scheduler, step, name, parent, now)
+        needs_nodes = name in scheduler.jobs and scheduler.jobs[name].same_node
+        nodes = tuple(result.node for result in run.node_results()) if needs_nodes else ()
+        trigger_dependent(scheduler, step, name, replace(parent, nodes=nodes), now)
     scheduler.runs.waiting_dependents.put((run.job, run.group), run.job, len(run.dependents))
     step.put_run(run)
     if run.may_leave_store:

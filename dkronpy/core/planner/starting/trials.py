@@ -6,7 +6,7 @@ from typing import Final
 from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
-from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
+from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle, required_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 from dkronpy.core.planner.starting.decisions import add_run, find_blocker, launch_run
@@ -41,6 +41,8 @@ def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: in
     template = Execution(name, group, trigger=record.kind, fire=record.at, decided=now, env=env, origin=record.origin)
     matches = dataclasses.replace(scheduler.nodes.candidates.for_job(job), limit=1)
     nodes = matches.pick(scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now))
+    if required := required_nodes(scheduler, job, template):
+        nodes = [node for node in required if node in matches.in_session][:1]
     if scheduler.hold.active or scheduler.is_from_trial_restore(record.at):
         blocker = Blocker(Reason.PAUSED)
     elif now - record.at > MAX_START_DELAY_NS:

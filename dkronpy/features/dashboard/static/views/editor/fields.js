@@ -62,6 +62,7 @@ export const SECTIONS = [
     title: 'Nodes', hint: 'several tags, waiting for a node', when: hereOrWith('tags'),
     fields: [
       { path: 'tags', label: 'Node tags', kind: 'pairs', help: 'key=value, one per line. role=web:2 runs on two matching nodes. role=web runs on all of them.', quiet: (tags) => whereOf(tags) !== null },
+      { path: 'same_node', label: 'Run on the same node as the parent job', kind: 'flag' },
       { path: 'wait_for_target', label: 'Wait for a node', kind: 'text', help: 'How long a run waits for a matching node, such as 5m.' },
     ],
   },
