@@ -120,6 +120,8 @@ def format_cell(value: object) -> str:
     """Return the text of a tabular cell: empty for null, JSON for lists and objects."""
     if value is None:
         return ""
+    if type(value) in (int, float):  # The JSON encoder would take most of the time of a long list.
+        return str(value)
     return sanitize(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
 
 
