@@ -21,6 +21,8 @@ log = logging.getLogger(__name__)
 
 _WAL_SIZE_LIMIT_BYTES = 64 << 20
 """The write-ahead log shrinks to this size after a long read has made it grow."""
+_SMALL_WAL_BYTES = 4 << 20
+"""The same once the disk has been nearly full."""
 _LAST_BYTES = 16 << 20
 """The file never grows into this much of a disk, so that the store can still take the edit that shortens it."""
 _MAX_PAGES = (1 << 30) - 1
@@ -90,6 +92,7 @@ def commit_batch(connection: sqlite3.Connection, path: Path, batch: Sequence[Con
         # SQLite only reuses the write-ahead log once it is large. On a nearly full disk, it would take the store's last
         # room before that, and then not even a deletion could be written.
         connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
+        connection.execute(f"PRAGMA journal_size_limit = {_SMALL_WAL_BYTES}").fetchall()
     except sqlite3.Error as error:  # The outcomes stand.
         log.debug("the history %s can't be checkpointed: %s", path, error)
     return outcomes

@@ -148,6 +148,13 @@ async def test_another_program_that_fills_the_disk_does_not_wipe_the_history(pat
         await record(history, "a", range(100, 101), 50_000)
 
 
+async def test_the_write_ahead_log_shrinks_on_a_nearly_full_disk(path: Path, disk: Disk) -> None:
+    async with sqlite(path) as history:
+        await record(history, "a", range(40), 250_000)
+        await record(history, "a", range(40, 41), 10)
+        assert disk.usage().used < 15 * MB
+
+
 async def test_a_run_takes_about_a_kilobyte_and_its_output(path: Path) -> None:
     async with sqlite(path) as history:
         runs = [ran("a", T0 + n, output_size=1200, output_sha256=random.randbytes(32).hex()) for n in range(1000)]
