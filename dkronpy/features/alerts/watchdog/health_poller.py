@@ -55,7 +55,7 @@ class HealthPoller:
             self._results[node.name] = NodePollResult(last.faults, last.failures + 1, str(error))
 
     def faults(self) -> dict[str, Faults]:
-        faults = {self._server_name: truncate_faults(self._own_faults())}
+        faults: dict[str, Faults] = {self._server_name: truncate_faults(self._own_faults())}
         for name in self._results.keys() & self._other_nodes():
             last = self._results[name]
             faults[name] = dict(last.faults or {})
