@@ -9,12 +9,12 @@ CLIENT = Path(__file__).parent.parent / "dkronpy" / "client"
 HEADER = '"""The asynchronous client, which `.ci/async_client.py` generates from `api.py`. Do not edit it."""\n'
 ASYNC_NAMES = {
     "Client": "AsyncClient",
-    "Transport": "AsyncTransport",
+    "Servers": "AsyncServers",
     "Iterator": "AsyncGenerator",
     "__enter__": "__aenter__",
     "__exit__": "__aexit__",
 }
-MODULES_BY_ASYNC_NAME = {"AsyncTransport": "dkronpy.client.aio_transport"}
+MODULES_BY_ASYNC_NAME = {"AsyncServers": "dkronpy.client.aio_transport"}
 """The asynchronous names that must be imported from another module than their synchronous originals."""
 SYNCHRONOUS_METHODS = {"__init__", "replayed", "stale_since", "url"}
 """These methods send no request, so they don't become coroutines."""

@@ -9,13 +9,19 @@ from collections.abc import Mapping
 from response_schemas import JSON_TYPE_NAMES, Schema
 
 from dkronpy import client
+from dkronpy.client.short_form import OPTIONS
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.document import writable_fields
+from dkronpy.core.values.fields import Seconds, Time, WholeSeconds
 
 MAX_LINE_CHARS = 120
 MODULE_HEADER = '''"""The API's objects as typed dictionaries, which keep fields that only newer servers know.
 
 Times are in RFC 3339. .ci/shapes.py writes this file from the structs beside the routes: don't edit it."""
 
-from typing import Any, NotRequired, TypedDict
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Any, NotRequired, Required, TypedDict
 '''
 SCHEMAS_BY_TYPE = {
     "BackfillAnswer": ("BackfillChoice",),
@@ -24,6 +30,17 @@ SCHEMAS_BY_TYPE = {
 }
 """The schemas of the types that don't just mirror the schema of their name. The first says which fields are
 required."""
+INPUT_TYPES = {
+    "name": "Required[str]",
+    "schedule": "str | datetime",
+    "command": "str | Sequence[str]",
+    "body": "str | Mapping[str, Any] | Sequence[Any]",
+    "timeout": "str | timedelta",
+    "url": "str | Mapping[str, str]",
+    **dict.fromkeys(("env", "headers", "executor_config", "metadata"), "Mapping[str, Any]"),
+    **dict.fromkeys(("depends_on", "notify", "approval"), "str | Sequence[Any] | Mapping[str, Any] | None"),
+}
+"""The fields of `JobInput` that take other types than their schemas say."""
 _PYTHON_TYPES = {name: kind.__name__ for kind, name in JSON_TYPE_NAMES.items()}
 
 
@@ -38,7 +55,22 @@ class ClientTypes:
     def module(self) -> str:
         """Return the text of dkronpy/client/shapes.py."""
         bases, classes = zip(*map(self._declarations, self._sources), strict=True)
-        return "\n\n".join([f"{MODULE_HEADER}\n{''.join(bases)}", *classes])
+        return "\n\n".join([f"{MODULE_HEADER}\n{''.join(bases)}", *classes, self._job_input()])
+
+    def _job_input(self) -> str:
+        """Return the type of the jobs that `put_job` takes."""
+        fields = {**self._schemas["JobFields"]["properties"]}
+        fields |= {name: {"type": "string", "description": text} for name, text in OPTIONS.items()}
+        fields["schedule"] = {"description": 'A schedule as text. For a one-time job, a `datetime` or "now".'}
+        times = {field.name: "str | datetime | None" for field in writable_fields(Job) if field.type == Time}
+        durations = (field.name for field in writable_fields(Job) if field.type in (Seconds, WholeSeconds))
+        special = times | dict.fromkeys(durations, "str | timedelta") | INPUT_TYPES
+        containers = {"array": "Sequence[Any]", "object": "Mapping[str, Any]"}
+        lines = ["class JobInput(TypedDict, total=False):", '    """A job as `put_job` takes it."""', ""]
+        for name, schema in fields.items():
+            annotation = special.get(name) or containers.get(schema.get("type")) or self._type(schema)
+            lines += [f"    {name}: {annotation}", *_docstring(schema)]
+        return "\n".join(lines) + "\n"
 
     def _declarations(self, name: str) -> tuple[str, str]:
         """Return a base class for the fields of a type that can't be attributes, if it has any, and its class."""

@@ -15,6 +15,7 @@ from response_schemas import Schema, field_docstrings
 from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.cli.jobs.apply.export import SCHEMA_PATH
 from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND, get_defaults
+from dkronpy.client.short_form import OPTIONS
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.unknown_fields import processor_options
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
@@ -34,10 +35,15 @@ SWITCH = {
 ANYTHING = {"type": [*TEXT["type"], "array", "object"]}
 IGNORED = {"doNotSuggest": True}
 """A field that servers add to what they show."""
+SHELL_SIGNS = ("executor", "command", "script", "script_file")
+HTTP_SIGNS = ("executor", "url")
+"""The fields that tell a job's executor."""
 FILE_FIELDS = {
+    **OPTIONS,
     "script": "The text of a script. With it, `executor` defaults to `shell`.",
     "script_file": "The path of a script, relative to this file. `dkron apply` sends its text.",
     "renamed_from": "The job's former name. That job is renamed, and keeps its history.",
+    "steps": "Makes this a chain. Each step has a `name`, becomes the job `CHAIN-STEP`, and runs after the one before.",
 }
 
 
@@ -107,9 +113,12 @@ def _describe_option(option: PluginOption) -> Schema:
 
 
 def _describe_job() -> Schema:
-    job = _describe_record(Job) | {"description": "A job: what to run, when and where.", "required": ["name"]}
+    job = _describe_record(Job) | {"description": "A job: what to run, when and where."}
     fields = job["properties"]
-    fields |= {name: TEXT | {"description": text} for name, text in FILE_FIELDS.items()}
+    types = dict.fromkeys(("command", "url", "headers", "body", "env"), ANYTHING)
+    types["steps"] = {"type": "array", "minItems": 1, "items": _reference("job")}
+    fields |= {name: types.get(name, TEXT) | {"description": text} for name, text in FILE_FIELDS.items()}
+    fields["schedule"]["description"] += " In a file, the default is `@manually`."
     fields |= {name: IGNORED for name in JOB_FIELDS if name not in fields}
     fields["kind"] = {"enum": ["job", *HANDLERS_BY_KIND], "description": "What this defines. The default is `job`."}
     fields["concurrency"]["enum"].append("")
@@ -126,13 +135,15 @@ def _describe_job() -> Schema:
         condition = _has("executor", executor.name)
         if executor.name == "shell":
             options["script_file"] = fields["script_file"]
-            del condition["required"]
+            condition = {"properties": condition["properties"], "anyOf": [{"required": [each]} for each in SHELL_SIGNS]}
+        elif executor.name == "http":
+            condition = {"properties": condition["properties"], "anyOf": [{"required": [each]} for each in HTTP_SIGNS]}
         job["allOf"].append({"if": condition, "then": {"properties": {"executor_config": _object(options)}}})
     return job
 
 
 def generate_schema() -> str:
-    definitions = {"job": _describe_job()}
+    definitions = {"fields": _describe_job(), "job": {"allOf": [_reference("fields")], "required": ["name"]}}
     document = _reference("job")
     for kind, handler in HANDLERS_BY_KIND.items():
         schema = definitions[kind] = _describe_record(handler.record)
@@ -144,12 +155,13 @@ def generate_schema() -> str:
     definitions["document"] = document
     definitions["list"] = {"type": "array", "items": _reference("document")}
     is_wrapper = {"required": ["jobs"], "not": {"required": ["name"]}}
+    wrapper = _object({"defaults": _reference("fields"), "jobs": _reference("list")})
     root = {
         "$schema": "http://json-schema.org/draft-07/schema#",
         "title": "Files of dkron apply",
         "if": {"type": "array"},
         "then": _reference("list"),
-        "else": {"if": is_wrapper, "then": _object({"jobs": _reference("list")}), "else": _reference("document")},
+        "else": {"if": is_wrapper, "then": wrapper, "else": _reference("document")},
         "definitions": definitions,
     }
     return _format(root) + "\n"

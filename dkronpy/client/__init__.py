@@ -76,6 +76,7 @@ __all__ = [
     "GraphParent",
     "GroupUse",
     "Job",
+    "JobInput",
     "JoinCommand",
     "KeyReport",
     "Leaver",

@@ -5,12 +5,13 @@
 import json
 import os
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
 from typing import Any, Final, Self
 from urllib.parse import quote
 
 from dkronpy import client as shapes  # The package loads its types on first use, which keeps commands quick.
 from dkronpy.client.encoding import encoded
-from dkronpy.client.transport import Transport, Waiting
+from dkronpy.client.transport import Servers, Waiting
 from dkronpy.client.values import Chunk, ClientError, NotFound, Piece, Unavailable, Unreachable, certificates
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
@@ -18,10 +19,11 @@ _RETRY_DELAYS_SECONDS: Final = (0.1, 1.0, 2.0)
 
 
 class Client:
-    """A client for the API of one server.
+    """A client for the API of a cluster.
 
-    `url` is the server's base URL. It may use `https`, and may have a path before `/v1`. `token` is sent as a bearer
-    token. `timeout` (s) limits connecting and each wait for data.
+    `url` is a server's base URL. It may use `https`, and may have a path before `/v1`. With several URLs, in a list or
+    between commas, the client goes on with the next when one fails. `token` is sent as a bearer token. `timeout` (s)
+    limits connecting and each wait for data.
 
     For `https`, `ca_file` names the authorities to trust instead of the system's, and `cert_file` and `key_file` the
     client's certificate, all in PEM. They default to $DKRON_API_CA_FILE, $DKRON_API_CERT_FILE and $DKRON_API_KEY_FILE.
@@ -35,7 +37,7 @@ class Client:
 
     def __init__(
         self,
-        url: str = DEFAULT_URL,
+        url: str | Sequence[str] = DEFAULT_URL,
         *,
         token: str = "",
         timeout: float = 30.0,
@@ -44,23 +46,23 @@ class Client:
         key_file: str | None = None,
     ) -> None:
         """Does not connect yet. Raises ValueError if the URL or the token is invalid."""
-        self._http = Transport(url, token, timeout, certificates(ca_file, cert_file, key_file))
+        self._http = Servers(url, token, timeout, certificates(ca_file, cert_file, key_file))
 
     @property
     def url(self) -> str:
-        """The server's base URL, without a trailing slash."""
-        return self._http.url
+        """The base URL of the server that was asked last, without a trailing slash."""
+        return self._http.latest.url
 
     @property
     def stale_since(self) -> str | None:
         """None if the last response was up to date. If the server could not read its store, the time of the response's
         data (RFC 3339)."""
-        return self._http.stale_since
+        return self._http.latest.stale_since
 
     @property
     def replayed(self) -> bool:
         """Whether the last request changed nothing, because one with its idempotency key had been carried out."""
-        return self._http.replayed
+        return self._http.latest.replayed
 
     def close(self) -> None:
         """Close the connection. The next request opens it again."""
@@ -99,13 +101,35 @@ class Client:
         return self._read(_job_path(name))
 
     def put_job(
-        self, job: Mapping[str, Any], *, etag: str = "", create: bool = False, verbatim: bool = False
+        self,
+        job: shapes.JobInput | Mapping[str, Any],
+        *,
+        etag: str = "",
+        create: bool = False,
+        verbatim: bool = False,
+        idempotency_key: str | None = None,
     ) -> shapes.Job:
-        """Create or replace a job. With `etag`, raise `Conflict` if the job has changed since it was read; with
-        `create`, if it already exists. With `verbatim`, decimal numbers keep their spelling, as in `apply`."""
+        """Create or replace a job. Options such as `command` and `url` may stand at the top level, as in files. Times
+        may be a `datetime` with a zone, and durations a `timedelta`. A `datetime` as the `schedule` fires once. With
+        the schedule "now", the job is manual, and runs once as soon as it is stored.
+
+        With `etag`, raise `Conflict` if the job has changed since it was read; with `create`, if it already exists.
+        With `verbatim`, decimal numbers keep their spelling, as in `apply`. Only "now" and `@after` get an
+        `idempotency_key` by default. Raises ValueError for a time without a zone, or an option that is given twice."""
+        from dkronpy.client.job_input import prepare_job  # Most commands don't need it.
+
+        fields = prepare_job(job)
+        query = None
+        if fields.get("schedule") == "now":
+            fields["schedule"] = "@manually"
+            query = {"runoncreate": "true"}
+        path = _job_path(str(job["name"]))
         headers = {"Content-Type": "application/json", **_conditions(etag, create)}
-        body = encoded(job) if verbatim else job
-        return self._request("PUT", _job_path(str(job["name"])), body=body, headers=headers)
+        body = encoded(fields) if verbatim else fields
+        # These start a run even if they come late, after the first request's job has run and deleted itself.
+        if query or "@after" in str(fields.get("schedule")) or idempotency_key is not None:
+            return self._send_once("PUT", path, idempotency_key, headers, body=body, query=query)
+        return self._request("PUT", path, body=body, headers=headers)
 
     def delete_job(self, name: str) -> shapes.Job:
         """Delete a job, and return it as it was. `undelete_job` can bring it back for 7 days."""
@@ -156,19 +180,21 @@ class Client:
         env: Mapping[str, str] | None = None,
         *,
         parameters: Mapping[str, object] | None = None,
-        at: str | None = None,
+        at: str | datetime | None = None,
         type: str | None = None,
         description: str | None = None,
         idempotency_key: str | None = None,
     ) -> int:
-        """Run a job now, or `at` a time (RFC 3339), optionally with environment variables and parameters. Return the
-        run's group at once, before the run has started; `wait` waits for its end.
+        """Run a job now, or `at` a time (RFC 3339 or a `datetime` with a zone), optionally with environment variables
+        and parameters. Return the run's group at once, before the run has started; `wait` waits for its end.
 
         Calls with the same `idempotency_key` start only one run, and return the same group."""
+        from dkronpy.client.job_input import as_json
+
         given = {
             "env": dict(env) if env else None,
             "parameters": dict(parameters) if parameters else None,
-            "at": at,
+            "at": as_json(at, "at"),
             "type": type,
             "description": description,
         }
@@ -746,7 +772,9 @@ class Client:
         return self._request("GET", "/v1")
 
     def leave(self, node: str = "") -> None:
-        """Make a node leave the cluster and stop; by default this server."""
+        """Make a node leave the cluster and stop; by default this server, if the client has only one."""
+        if not node and len(self._http.servers) > 1:
+            raise ValueError("several servers are given: name the one that should leave")
         self._request("POST", f"/v1/nodes/{_escape(node)}/leave" if node else "/v1/leave")
 
     def drill(self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False) -> shapes.Drill:
@@ -861,16 +889,19 @@ class Client:
         return self._request("POST", "/v1/standby/follow")
 
     def _post_once(self, path: str, body: Mapping[str, Any] | None, key: str | None) -> Any:
+        return self._send_once("POST", path, key, {}, body=body)
+
+    def _send_once(self, method: str, path: str, key: str | None, headers: Mapping[str, str], **options: Any) -> Any:
         """Send a request with an Idempotency-Key, by default a new one. Repeat it if its outcome is unknown."""
-        headers = {"Idempotency-Key": os.urandom(16).hex() if key is None else key}
+        headers = {**headers, "Idempotency-Key": os.urandom(16).hex() if key is None else key}
         for pause in _RETRY_DELAYS_SECONDS:
             try:
-                return self._request("POST", path, body=body, headers=headers)
+                return self._request(method, path, headers=headers, **options)
             except Unreachable, Unavailable:
                 if not self._is_answering():
                     raise
             self._http.sleep(pause)
-        return self._request("POST", path, body=body, headers=headers)
+        return self._request(method, path, headers=headers, **options)
 
     def _is_answering(self) -> bool:
         """Return whether a server answers. Otherwise a repetition would only delay the error."""

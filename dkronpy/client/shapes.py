@@ -2,7 +2,9 @@
 
 Times are in RFC 3339. .ci/shapes.py writes this file from the structs beside the routes: don't edit it."""
 
-from typing import Any, NotRequired, TypedDict
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Any, NotRequired, Required, TypedDict
 
 _ActKeywords = TypedDict("_ActKeywords", {"from": str})
 _BackfillKeywords = TypedDict("_BackfillKeywords", {"from": str})
@@ -1509,3 +1511,120 @@ class WhatIfShadows(TypedDict):
 
     jobs: list[WhatIfJob]
     dependents: list[WhatIfDependent]
+
+
+class JobInput(TypedDict, total=False):
+    """A job as `put_job` takes it."""
+
+    name: Required[str]
+    """The job's unique name: up to 64 lower-case letters (of any alphabet), digits, `_` and `-`."""
+    displayname: str | None
+    """A readable name for the dashboard."""
+    timezone: str | None
+    """The IANA time zone of the schedule, such as `Europe/Berlin`. The default is the cluster's zone."""
+    schedule: str | datetime
+    """A schedule as text. For a one-time job, a `datetime` or "now"."""
+    schedules: Sequence[Any]
+    """Additional schedules. If several fire at the same instant, the job runs once with all their variables."""
+    spread: str | timedelta
+    """Delays every fire by a fixed time of up to this duration. The delay is derived from the job's name."""
+    calendars: Sequence[Any]
+    """Names of calendars that exclude fires, in addition to those that apply to all jobs."""
+    blackouts: Sequence[Any]
+    """Periods when the job does not run. Each has a `start` and an `end`, or a `schedule` and a `duration`."""
+    hash: str | None
+    """How `H` in a schedule is derived from the job's name. Values: `independent`, `dsari`."""
+    hash_id: str | None
+    """Replaces the name as the input for hashed schedules and `spread`. A rename sets it to the old name, so that the
+    job keeps its times."""
+    owner: str | None
+    """The person or team responsible for the job."""
+    owner_email: str | None
+    """The address that receives notifications for the channel `owner`."""
+    disabled: bool | None
+    """Turns the schedule off, and skips the fires that are waiting. You can still run the job manually."""
+    shadow: bool | None
+    """Records when and where the job would run, but starts nothing and notifies nobody. Turning it on ends the job's
+    outage and backfill. If you omit this field, the stored value is kept."""
+    tags: Mapping[str, Any]
+    """The tags that a node must have to run the job. `role: web` picks every node with the tag `role=web`, and `role:
+    "web:2"` picks two of them. Without tags, the job runs on one node. If it has parents, it gets their tags with the
+    count 1."""
+    every_node: bool | None
+    """Runs a job without tags on every node instead of one. If you omit this field, a job that runs on every node keeps
+    doing so."""
+    same_node: bool | None
+    """Runs the job on the node where its parent's run was, or on all its nodes, and waits if one is away. A run that
+    you start by hand gets the node where the parent ran last. The job needs exactly one parent."""
+    metadata: Mapping[str, Any]
+    """Your own labels, for filters and folders. The dashboard shows URLs as links."""
+    retries: int | None
+    """How many times a failed or timed-out execution is retried. A run that succeeds on a retry is a success."""
+    retry: Mapping[str, Any]
+    """The backoff between attempts, and where retries run."""
+    parent_job: str | None
+    """Runs the job after each success of the named job, as in Dkron. `depends_on` can name several parents."""
+    depends_on: str | Sequence[Any] | Mapping[str, Any] | None
+    """The parents whose runs start the job, instead of `parent_job` or a schedule."""
+    processors: Mapping[str, Any]
+    """What happens to the output of each execution: the options of `log`, `files`, `syslog`, `fluent`, `elasticsearch`,
+    `email` and `slack`."""
+    concurrency: str | None
+    """What happens when a run is due while an earlier run is still active. An empty value means `allow`. Values:
+    `allow`, `forbid`, `queue_one`, `queue_newest`, `queue`, `cancel_other`, `replace`, empty."""
+    executor: str | None
+    """What runs the job: `shell`, `http` or another name from `dkron executor list`. With `external`, another scheduler
+    runs the job and reports the results."""
+    executor_config: Mapping[str, Any]
+    """The executor's options, which `dkron executor show NAME` lists. The API returns all values as strings."""
+    ephemeral: bool | None
+    """Deletes the job and its delayed runs after its first success. The setting `retention-ephemeral` says how long its
+    history stays. A job that has dependents or comes from a directory stays, but fires no more. A new one-time schedule
+    always fires."""
+    starts_at: str | datetime | None
+    """The earliest time at which the schedule fires."""
+    expires_at: str | None
+    """The latest time at which the schedule fires. A date needs a time of day."""
+    catchup: Mapping[str, Any]
+    """What happens to fires that could not start on time, for example because the cluster was down."""
+    queue_limit: int | None
+    """How many of the job's runs may wait at a time. Further runs are skipped."""
+    concurrency_groups: Sequence[Any]
+    """Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last
+    retry has ended. The groups must exist."""
+    priority: int | None
+    """Runs with the highest priority go first when they wait for a concurrency group, or when the cluster is behind."""
+    wait_for_target: str | timedelta
+    """How long a run waits for a node with the job's tags. With `0s`, it waits as long as `catchup` allows, and is
+    skipped at once if no such node is expected back."""
+    retention: Mapping[str, Any]
+    """How much of the job's history is kept. Each limit defaults to the servers' setting, and can be `none`."""
+    notify: str | Sequence[Any] | Mapping[str, Any] | None
+    grace: str | timedelta
+    """How late a run may start before that counts as a failure. For an external job: how late it may report."""
+    expected: str | timedelta
+    """How long a run may take before an alert is sent. With `0s`, the limit is derived from earlier runs."""
+    parameters: Sequence[Any]
+    """Typed inputs that a trigger can set. Runs receive them as environment variables."""
+    notes: str | None
+    """A runbook in Markdown, such as what to do when the job fails. The dashboard shows it."""
+    intended: Sequence[Any]
+    """Turns warnings off: `no_node`, or the field that a warning names, such as `schedule`."""
+    script: str | None
+    """Short for `executor_config.script`, which it replaces. With a script, `executor` defaults to `shell`."""
+    command: str | Sequence[str]
+    """The command. A text runs in `/bin/sh`, and a list without a shell. `executor` defaults to `shell`."""
+    url: str | Mapping[str, str]
+    """The URL to call. `executor` defaults to `http`."""
+    method: str
+    """The method of the call. With `url`, the default is `POST` if there is a body, and otherwise `GET`."""
+    headers: Mapping[str, Any]
+    """The headers of the call."""
+    body: str | Mapping[str, Any] | Sequence[Any]
+    """The body of the call. An object or a list is sent as JSON."""
+    env: Mapping[str, Any]
+    """Environment variables."""
+    cwd: str
+    """The working directory on the node."""
+    timeout: str | timedelta
+    """How long each attempt may take."""

@@ -5,7 +5,7 @@ import re
 import selectors
 import socket
 import time
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPConnection, HTTPException, HTTPMessage, HTTPResponse, HTTPSConnection, IncompleteRead
 from time import monotonic
@@ -13,7 +13,7 @@ from typing import Any, Final
 from urllib.parse import SplitResult, quote, urlencode, urlsplit
 
 from dkronpy import __version__
-from dkronpy.client.values import REFUSALS, Certificates, FieldError, Refused, Unavailable, Unreachable
+from dkronpy.client.values import REFUSALS, Certificates, FieldError, Refused, Unavailable, Unreachable, Untrusted
 from dkronpy.util.net.hosts import join_host_port
 
 # ---- Decides how long to wait before asking a server again, and when to give up.
@@ -106,7 +106,14 @@ def unreachable(url: str, timeout: float, error: Exception, tls: Certificates | 
 class Transport:
     """The connection to a server. Requests raise `Unreachable`, `Refused` or a subclass of it."""
 
-    def __init__(self, url: str, token: str, timeout: float, files: Certificates = _SYSTEM_CERTIFICATES) -> None:
+    def __init__(
+        self,
+        url: str,
+        token: str,
+        timeout: float,
+        files: Certificates = _SYSTEM_CERTIFICATES,
+        connect_timeout: float | None = None,
+    ) -> None:
         """Does not connect yet. `files` are for https. Raises ValueError if the URL or the token is invalid."""
         parts, host = checked_url(url, token)
         path = parts.path.rstrip("/")
@@ -115,6 +122,7 @@ class Transport:
         self._address = (host, parts.port)
         self._tls = files if parts.scheme == "https" else None
         self._timeout = timeout
+        self._connect_timeout = connect_timeout or timeout
         self._headers = headers_for(token)
         self._connection: HTTPConnection | None = None
         self.replayed = False
@@ -168,7 +176,7 @@ class Transport:
         """Open a streamed response on a separate connection."""
         with ExitStack() as stack:
             try:
-                connection = stack.enter_context(closing(self._create_connection()))
+                connection = stack.enter_context(closing(self._connect()))
                 connection.request("GET", self._build_target(path, query), headers={**self._headers, "Accept": accept})
                 response = stack.enter_context(connection.getresponse())
                 refusal = response.read() if response.status != 200 else b""
@@ -187,15 +195,29 @@ class Transport:
             raise unreachable(self.url, self._timeout, error) from error
         return data
 
+    def _connect(self) -> HTTPConnection:
+        """Return a new, open connection. Raises `Unreachable`."""
+        try:
+            with ExitStack() as stack:
+                connection = stack.enter_context(closing(self._create_connection()))
+                connection.connect()
+                connection.sock.settimeout(self._timeout)
+                stack.pop_all()
+        except _CONNECTION_ERRORS as error:
+            failure = unreachable(self.url, self._connect_timeout, error, self._tls)
+            failure.was_sent = False
+            raise failure from error
+        return connection
+
     def _create_connection(self) -> HTTPConnection:
         host, port = self._address
         if self._tls is None:
-            return HTTPConnection(host, port or 80, self._timeout)
+            return HTTPConnection(host, port or 80, self._connect_timeout)
         from dkronpy.client.tls import context
         from dkronpy.util.tls.outgoing import client_context
 
         tls = context(join_host_port(host, port), self._tls, client_context)
-        return HTTPSConnection(host, port or 443, timeout=self._timeout, context=tls)
+        return HTTPSConnection(host, port or 443, timeout=self._connect_timeout, context=tls)
 
     def _build_target(self, path: str, query: Mapping[str, str] | None) -> str:
         return f"{self._base_path}{path}?{urlencode(query)}" if query else self._base_path + path
@@ -204,7 +226,7 @@ class Transport:
         self, method: str, target: str, body: bytes | None, headers: Mapping[str, str]
     ) -> tuple[HTTPResponse, bytes]:
         try:
-            self._connection = self._connection or self._create_connection()
+            self._connection = self._connection or self._connect()
             self._connection.request(method, target, body, headers)
             with self._connection.getresponse() as response:
                 return response, response.read()
@@ -300,3 +322,95 @@ def check(status: int, reason: str | None, body: bytes) -> None:
     errors = tuple(FieldError(str(e.get("field", "")), str(e.get("message", ""))) for e in details.get("errors") or ())
     title = str(details.get("title") or f"{status} {reason}")
     raise REFUSALS.get(status, Refused)(status, title, str(details.get("detail") or ""), errors)
+
+
+# ---- Chooses the server for each request, and goes on with the next if one fails.
+
+_CONNECT_SECONDS: Final = 5.0
+"""How long connecting may take if there are other servers. A machine that is off refuses nothing."""
+type Failures[T] = dict[T, Unreachable | Unavailable]
+
+
+def split_urls(urls: str | Sequence[str], timeout: float) -> tuple[list[str], float]:
+    """Return the URLs in a list or between commas, and the timeout for connecting to each."""
+    given = urls.split(",") if isinstance(urls, str) else urls
+    found = [*dict.fromkeys(url.strip() for url in given if url.strip())] or [""]
+    return found, timeout if len(found) == 1 else min(timeout, _CONNECT_SECONDS)
+
+
+def is_repeatable(method: str, headers: Mapping[str, str] | None) -> bool:
+    """Return whether a request has the same effect and answer if it has been carried out before. A second DELETE would
+    be told that there is nothing to delete, and a second conditional PUT would conflict with the first."""
+    names = (headers or {}).keys()
+    is_plain_put = method == "PUT" and names.isdisjoint(("If-Match", "If-None-Match"))
+    return method == "GET" or is_plain_put or "Idempotency-Key" in names
+
+
+class Rotation[T]:
+    """The connections to a client's servers. The first is used until it fails, and then becomes the last."""
+
+    def __init__(self, servers: Iterable[T]) -> None:
+        self.servers: Final = [*servers]
+        self.latest = self.servers[0]
+        """The server that was asked last."""
+
+    def choose(self, failures: Failures[T]) -> T:
+        """Return the next server for a request that has failed on these."""
+        self.latest = next(server for server in self.servers if server not in failures)
+        return self.latest
+
+    def fail(self, server: T, error: Unreachable | Unavailable, failures: Failures[T], *, repeatable: bool) -> None:
+        """Add an error to a request's `failures`. Raises the request's error, unless another server may be asked."""
+        self.servers.sort(key=lambda each: each is server)
+        failures[server] = error
+        if not (repeatable or (isinstance(error, Unreachable) and not error.was_sent)):
+            raise error
+        if len(failures) == len(self.servers):
+            raise error if len(failures) == 1 else _summarize([*failures.values()])
+
+
+def _summarize(errors: Sequence[Unreachable | Unavailable]) -> Unreachable | Unavailable:
+    """Return the error for a request that has failed everywhere. A server that answers knows the most."""
+    if answer := next((error for error in errors if isinstance(error, Unavailable)), None):
+        return answer
+    kind = Untrusted if all(isinstance(error, Untrusted) for error in errors) else Unreachable
+    summary = kind("; ".join(map(str, errors)))
+    summary.was_sent = any(isinstance(error, Unreachable) and error.was_sent for error in errors)
+    return summary
+
+
+class Servers(Rotation[Transport]):
+    """Sends requests as a `Transport` does, but to any of several servers."""
+
+    def __init__(self, urls: str | Sequence[str], token: str, timeout: float, files: Certificates) -> None:
+        found, connect_timeout = split_urls(urls, timeout)
+        super().__init__(Transport(url, token, timeout, files, connect_timeout) for url in found)
+
+    def close(self) -> None:
+        for server in self.servers:
+            server.close()
+
+    def sleep(self, seconds: float) -> None:
+        self.latest.sleep(seconds)
+
+    def request(self, method: str, path: str, **options: Any) -> tuple[Any, HTTPMessage, int]:
+        failures: Failures[Transport] = {}
+        while True:
+            server = self.choose(failures)
+            try:
+                return server.request(method, path, **options)
+            except (Unreachable, Unavailable) as error:
+                self.fail(server, error, failures, repeatable=is_repeatable(method, options.get("headers")))
+
+    @contextmanager
+    def stream(self, path: str, query: Mapping[str, str], accept: str) -> Generator[Stream]:
+        failures: Failures[Transport] = {}
+        with ExitStack() as stack:
+            while True:
+                server = self.choose(failures)
+                try:
+                    stream = stack.enter_context(server.stream(path, query, accept))
+                    break
+                except (Unreachable, Unavailable) as error:
+                    self.fail(server, error, failures, repeatable=True)
+            yield stream

@@ -21,6 +21,9 @@ class Unreachable(ClientError):
     """No complete response arrived, because connecting failed, the connection broke or a timeout expired. A write may
     or may not have taken effect."""
 
+    was_sent = True
+    """False if connecting has failed, so that the request had no effect."""
+
 
 class Untrusted(Unreachable):
     """TLS has failed: one side does not accept the other's certificate, or only one of them speaks TLS."""

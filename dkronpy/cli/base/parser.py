@@ -160,7 +160,7 @@ def global_options() -> CommandParser:
     options = CommandParser(add_help=False, argument_default=argparse.SUPPRESS)
     group = options.add_argument_group("global options")
     for option, metavar, summary, default in (
-        ("--api", "URL", "the server's address", "$DKRON_API_URL, or http://127.0.0.1:8080"),
+        ("--api", "URL", "the server's address, or several with commas", "$DKRON_API_URL, or http://127.0.0.1:8080"),
         ("--ca-file", "FILE", "the CA to trust for https", "$DKRON_API_CA_FILE, or the system's"),
         ("--cert-file", "FILE", "your client certificate, for mutual TLS", "$DKRON_API_CERT_FILE"),
         ("--key-file", "FILE", "the private key, if it is not in --cert-file", "$DKRON_API_KEY_FILE"),

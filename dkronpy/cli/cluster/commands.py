@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
+from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
 from dkronpy.cli.base.output import Column, Detail, Listing, state_style
 from dkronpy.cli.base.parser import CommandParser, add_flag
 from dkronpy.cli.base.terminal import format_time
@@ -102,7 +102,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
         verdict = Detail("Health", "healthy", "green")
     context.output.print_details(
         {
-            "server": context.url,
+            "server": context.client.url,
             "healthy": healthy,
             "issues": issues,
             "leader": leader,
@@ -113,7 +113,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
             "flapping": flapping,
             "drained": drained,
         },
-        Detail("Server", context.url),
+        Detail("Server", context.client.url),
         verdict,
         Detail("Alarms", "\n".join(alarms), "red"),
         Detail("Warnings", "\n".join(warnings), "yellow"),
@@ -260,7 +260,8 @@ def leave_cluster(context: CommandContext, arguments: Namespace) -> None:
     node = client.index()["agent"]["name"] if member is None else member["Name"]
     with report_node_impact(context, client, node, permanent=True):
         if member is None:
-            client.leave()
+            with as_usage_error():
+                client.leave()
         elif is_server(member) and can_connect_to(context, member):
             connect_to_server(context, client, member).leave()  # asking the server itself works with every release
         else:

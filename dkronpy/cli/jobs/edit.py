@@ -153,6 +153,7 @@ def _print_change(context: CommandContext, job: Job, change: Applied) -> None:
 
 def _parse_job(name: str, text: str) -> dict[str, Any]:
     """Return the job in the user's text, with the script that it names. Raises InvalidJobError."""
+    from dkronpy.client.short_form import ShortFormError, expand_job
     from dkronpy.util.files.documents import parse_single_document
 
     try:
@@ -163,8 +164,8 @@ def _parse_job(name: str, text: str) -> dict[str, Any]:
         raise InvalidJobError([("", "must be the fields of the job, each with a name and a value")])
     _require_name(job, name)
     try:
-        return embed_script(job, "")
-    except UsageError as error:
+        return embed_script(expand_job(job), "")
+    except (ShortFormError, UsageError) as error:
         raise InvalidJobError([("", str(error))]) from error
 
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 from dkronpy.api.jobs.file_checks import check_job, find_former_names, strict_message
 from dkronpy.api.jobs.validation import order_in_batches, validate_job
 from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.jobs.apply.files import locate_problem, locate_warnings, read_files, split_documents
+from dkronpy.cli.jobs.apply.files import locate_problem, locate_warnings, note_manual_jobs, read_files, split_documents
 from dkronpy.cli.jobs.apply.kinds import PlannedChange
 from dkronpy.core.model.job import Job
 from dkronpy.core.options.executors import find_executor
@@ -29,7 +29,7 @@ _HIDDEN_WARNING: Final = "stands for a value that only the server has: use dkron
 
 def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) -> ExitCode:
     documents = read_files(context, names, strict=strict)
-    if any(isinstance(value, dict) and needs_plugins(value) for _, value in documents):
+    if any(isinstance(each.value, dict) and needs_plugins(each.value) for each in documents):
         load_plugins()
     problems: list[str] = []
     jobs, plans = split_documents(context, documents, problems, offline=True)
@@ -42,6 +42,7 @@ def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) 
         raise UsageError("the files have errors", problems + warnings if strict else problems)
     for warning in warnings:
         context.warn(f"warning: {warning}")
+    note_manual_jobs(context, jobs)
     count = len(jobs) + len(plans)
     context.output.print_result({"checked": count, "warnings": warnings}, f"No errors in {pluralize(count, 'object')}.")
     context.note(_UNCHECKED_NOTE)

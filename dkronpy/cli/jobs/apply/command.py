@@ -13,19 +13,31 @@ from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.apply.changes import print_changes
-from dkronpy.cli.jobs.apply.files import JOB_INDEX_PATTERN, locate_problem, locate_warnings, read_files, split_documents
+from dkronpy.cli.jobs.apply.files import (
+    JOB_INDEX_PATTERN,
+    FileObject,
+    find_former_steps,
+    locate_problem,
+    locate_warnings,
+    note_manual_jobs,
+    read_files,
+    split_documents,
+)
 from dkronpy.client import Refused, Unavailable
 
 if TYPE_CHECKING:
     from dkronpy.cli.jobs.apply.kinds import PlannedChange
     from dkronpy.client import Applied, WhatIf
-    from dkronpy.util.files.documents import FileDocument
 
 _HELP_DETAILS = """\
 Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
 standard input. A directory stands for all .yml, .yaml and .json files in it. A
 document is a job, unless its `kind` is group, calendar, channel, role or
 settings. The path in `script_file` is relative to the job's file.
+
+A job needs a `name`, and a `command`, `script` or `url`. Without a `schedule`
+or a parent, it is manual. A list of `steps` becomes a chain of jobs, and
+`defaults` apply to the list of `jobs` beside them.
 
 Fields that a file leaves out get their defaults, but a shadow job stays a
 shadow. Without --prune, jobs that no file names stay as they are. If anything
@@ -111,8 +123,10 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     # server writes no job if one is invalid.
     if arguments.dry_run or problems or any(plan.old != plan.new for plan in plans):
         rows = _send_jobs(context, jobs, options, problems, dry_run=True, plans=plans)
+    former_steps = find_former_steps(context, jobs)
     if arguments.dry_run:
         _print_dry_run(context, jobs, plans, rows)
+        _note_surprises(context, jobs, former_steps, rows)
         return ExitCode.OK
     results: list[Any] = []
     try:
@@ -126,14 +140,26 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
         if results:
             print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
             note_disabled_by_changes(context, results)
+    _note_surprises(context, jobs, former_steps, results)
     if failed := [row for row in results if row["action"] == "failed"]:
         hint = f"{len(failed)} jobs were not written: apply again"
         raise CommandError(failed[0]["problem"], ExitCode.UNREACHABLE, (hint,))
     return ExitCode.FAILED if any("problem" in row for row in results) else ExitCode.OK
 
 
+def _note_surprises(
+    context: CommandContext, jobs: Sequence[FileObject], former_steps: Sequence[str], rows: Sequence[Any]
+) -> None:
+    """Name the jobs that won't run although they are in the files, and the steps that will although they aren't."""
+    note_manual_jobs(context, jobs)
+    removed = {row["name"] for row in rows if row["action"] in ("pruned", "deleted")}
+    for name in former_steps:
+        if name not in removed:
+            context.warn(f"warning: {name} is not among the steps, but still runs: dkron job delete {name} removes it")
+
+
 def _print_dry_run(
-    context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
+    context: CommandContext, jobs: Sequence[FileObject], plans: Sequence[PlannedChange], rows: Sequence[Any]
 ) -> None:
     """Print the changes to the definitions, and to the runs. A table only gets a summary of these, as a note."""
     from dkronpy.features.whatif.commands.whatif_report import print_report, summarize_report
@@ -150,7 +176,7 @@ def _print_dry_run(
 
 
 def _fetch_run_changes(
-    context: CommandContext, jobs: Sequence[FileDocument], plans: Sequence[PlannedChange], rows: Sequence[Any]
+    context: CommandContext, jobs: Sequence[FileObject], plans: Sequence[PlannedChange], rows: Sequence[Any]
 ) -> WhatIf | None:
     """Ask the server how the next month's runs would change. Return None if no job or calendar would be written, or if
     the server refuses the request."""
@@ -173,7 +199,7 @@ def _fetch_run_changes(
 
 def _send_jobs(
     context: CommandContext,
-    jobs: Sequence[FileDocument],
+    jobs: Sequence[FileObject],
     options: Mapping[str, Any],
     problems: list[str],
     *,

@@ -3,43 +3,74 @@
 import json
 import os
 import re
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final, cast
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from dkronpy.cli.base.context import CommandContext, UsageError, as_usage_error
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.scripts import embed_script, find_local_file
 from dkronpy.client import Job
+from dkronpy.core.options.script_fields import expand_script
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.cli.jobs.apply.kinds import PlannedChange
-    from dkronpy.util.files.documents import FileDocument
+    from dkronpy.client.short_form import FileJob, Path
+    from dkronpy.util.files.lines import Lines
 
 _NON_JOB_KINDS: Final = ("group", "calendar", "channel", "role", "settings")
 JOB_INDEX_PATTERN: Final = re.compile(r"jobs\.([0-9]+)\.?")
 """Matches the start of a field path in the server's errors, such as `jobs.3.` for the fourth job of the request."""
 
 
-def read_files(context: CommandContext, names: Sequence[str], *, strict: bool = False) -> list[FileDocument]:
-    """Return the documents of these files and directories, with the scripts that they name. Raises CommandError, with
-    `strict` also for a warning."""
+class FileObject(NamedTuple):
+    """An object in a file. `path` leads to it from the list of the file's documents. `written` is only set for jobs."""
+
+    source: str
+    value: Any
+    lines: Lines | None = None
+    path: Path = ()
+    written: FileJob | None = None
+
+    def locate(self, path: Path = ()) -> str:
+        """Return the file and line of this object, or of another path in its file. The first call is slow."""
+        path = path or self.path
+        if self.lines is not None and (line := self.lines.find(path)):
+            return f"{self.source}, line {line}"
+        return self.position
+
+    @property
+    def position(self) -> str:
+        """The place of the object without a line: `jobs.yml, document 2, item 1`."""
+        numbers = (key + 1 for key in self.path if isinstance(key, int))
+        places = (f"{word} {number}" for word, number in zip(("document", "item", "step"), numbers, strict=False))
+        return ", ".join((self.source, *places))
+
+
+def read_files(context: CommandContext, names: Sequence[str], *, strict: bool = False) -> list[FileObject]:
+    """Return the objects in these files and directories. Jobs are in the long form, with the scripts that they name.
+    Raises CommandError, with `strict` also for a warning."""
     from dkronpy.cli.base.files import list_document_files
 
     files = [file for name in names for file in list_document_files(name)]
-    found = ((document, os.path.dirname(file)) for file in files for document in _read_file(file))
+    problems: list[str] = []
+    found = [(document, os.path.dirname(file)) for file in files for document in _read_file(file, problems)]
+    if problems:
+        raise UsageError("the files have errors", [*dict.fromkeys(problems)])
     return [_with_script(context, document, folder, strict=strict) for document, folder in found]
 
 
-def _with_script(context: CommandContext, document: FileDocument, folder: str, *, strict: bool) -> FileDocument:
-    place, job = document
-    if not isinstance(job, dict) or job.get("kind", "job") != "job":
+def _with_script(context: CommandContext, document: FileObject, folder: str, *, strict: bool) -> FileObject:
+    if document.written is None:
         return document
     try:
-        job = embed_script(job, folder)
+        job = embed_script(document.value, folder)
     except UsageError as error:
-        raise UsageError(f"{place}: {error}") from error
+        field = "script_file" if "script_file" in expand_script(document.value)["executor_config"] else "script"
+        raise UsageError(f"{_locate_field(document, f'executor_config.{field}')[0]}: {error}") from error
     if (file := find_local_file(job, folder)) and "executor_config.command" not in str(job.get("intended")):
         fix = f"To send it along, write script_file: {file} instead"
+        place, _ = _locate_field(document, "executor_config.command")
         problem = f"{place}: {file} is a file here, which nodes won't find. {fix}"
         if strict:
             raise UsageError(problem, ["If the nodes have it too, write intended: [executor_config.command]"])
@@ -47,99 +78,179 @@ def _with_script(context: CommandContext, document: FileDocument, folder: str, *
     return document._replace(value=job)
 
 
-def _read_file(name: str) -> list[FileDocument]:
-    """Return the documents of a file. Raises CommandError if it is unreadable, or for example a crontab."""
+def _read_file(name: str, problems: list[str]) -> Iterator[FileObject]:
+    """Yield the objects in a file, and append mistakes in the short form to `problems`. Raises CommandError if the
+    file is unreadable, or for example a crontab."""
     from dkronpy.cli.base.files import display_name, read_input_file
-    from dkronpy.util.files.documents import read_documents
+    from dkronpy.util.files.documents import parse_documents
     from dkronpy.util.files.kinds import kind_of_document, kind_of_text
+    from dkronpy.util.files.lines import Lines
     from dkronpy.util.files.text import decode_document
 
     source = display_name(name)
     text = read_input_file(name, decode_document)
     if kind := kind_of_text(text, source):
         raise UsageError(f"{source} is {kind}")
-    with as_usage_error(), ProgressLine(f"reading {source}, kB") as progress:
-        documents = read_documents(text, source, lambda done, total: progress.update(done >> 10, total >> 10))
-    for document in documents:
-        if kind := kind_of_document(document.value, source):
-            raise UsageError(f"{document.location} is {kind}")
+    suffix = ".json" if source.endswith(".json") else ""
+    with as_usage_error(f"{source}: "), ProgressLine(f"reading {source}, kB") as progress:
+        values = parse_documents(text, suffix, lambda done, total: progress.update(done >> 10, total >> 10))
+    lines = Lines(text)
+    whole = (FileObject(source, value, lines, (index,)) for index, value in enumerate(values) if value is not None)
+    documents = [item for document in whole for item in _split_list(document)]
     if not documents:
         raise UsageError(f"{source} is empty")
-    return [part for document in documents for part in _unwrap_job_list(document)]
+    for document in documents:
+        if kind := kind_of_document(document.value, source):
+            raise UsageError(f"{document.position} is {kind}")
+        yield from _expand(document, problems)
 
 
-def _unwrap_job_list(document: FileDocument) -> list[FileDocument]:
-    """Split `jobs: […]` into a document for each job. Raises CommandError for similar layouts that aren't supported."""
-    if not isinstance(document.value, dict) or "name" in document.value:
+def _split_list(document: FileObject) -> list[FileObject]:
+    if not isinstance(document.value, list):
         return [document]
+    items: list[Any] = document.value
+    return [document._replace(value=item, path=(*document.path, index)) for index, item in enumerate(items)]
+
+
+def _expand(document: FileObject, problems: list[str]) -> Iterator[FileObject]:
+    """Yield the objects that a document stands for, with jobs in the long form."""
+    from dkronpy.client.short_form import Part, ShortFormError, expand_in_file
+
+    items = [document]
+    defaults = None
+    if _wraps_jobs(document):
+        items = _split_list(document._replace(value=document.value["jobs"], path=(*document.path, "jobs")))
+        defaults = Part((*document.path, "defaults"), document.value.get("defaults") or {})
+    for item in items:
+        if not isinstance(item.value, dict) or item.value.get("kind", "job") != "job":
+            yield item
+            continue
+        try:
+            jobs = expand_in_file(Part(item.path, item.value), defaults if defaults and defaults.fields else None)
+        except ShortFormError as error:
+            problems.append(f"{item.locate(error.path)}: {error}")
+        else:
+            yield from (item._replace(value=job.fields, path=job.parts[0].path, written=job) for job in jobs)
+
+
+def _wraps_jobs(document: FileObject) -> bool:
+    """Return whether a document is `jobs: […]`. Raises CommandError for similar layouts that aren't supported."""
+    if not isinstance(document.value, dict) or "name" in document.value:
+        return False
     value = cast("dict[Any, Any]", document.value)
     jobs: object = value.get("jobs", value)
-    if isinstance(jobs, list) and len(value) == 1:
-        items = enumerate(cast("list[object]", jobs), 1)
-        return [document._replace(location=f"{document.location}, item {index}", value=item) for index, item in items]
-    if isinstance(jobs, dict) and (job_key := _find_job_key(cast("dict[Any, Any]", jobs))):
+    others = ", ".join(str(key) for key in value if key not in ("jobs", "defaults"))
+    if not isinstance(value.get("defaults") or {}, dict):
+        problem = "defaults: must be an object with fields of a job"
+    elif "defaults" in value and "jobs" not in value:
+        problem = "defaults: only applies to the list under jobs, in the same document: write the jobs there"
+    elif isinstance(jobs, dict) and (job_key := _find_job_key(cast("dict[Any, Any]", jobs))):
         problem = f"write a list of jobs, each with its name: - name: {job_key}"
     elif "jobs" not in value:
-        return [document]
-    elif isinstance(jobs, list):
-        others = ", ".join(str(key) for key in value if key != "jobs")
-        problem = f"remove {others}, or write the jobs in a file of their own"
-    else:
+        return False
+    elif not isinstance(jobs, list):
         problem = "jobs: must be a list of jobs, each with a name"
-    raise UsageError(f"{document.location}: {problem}")
+    elif others:
+        problem = f"remove {others}, or move under defaults what all jobs share"
+    else:
+        return True
+    raise UsageError(f"{document.locate()}: {problem}")
 
 
 def _find_job_key(fields: dict[Any, Any]) -> str:
     """Detect jobs that are written as a mapping from name to job. Return the first such name, or an empty text."""
-    jobs = (key for key, job in fields.items() if isinstance(job, dict) and ("schedule" in job or "executor" in job))
+    signs = {"schedule", "executor", "command", "script", "steps"}
+    jobs = (key for key, job in fields.items() if key != "executor_config" and isinstance(job, dict) and signs & {*job})
     return str(next(jobs, ""))
 
 
 def split_documents(
-    context: CommandContext, documents: Sequence[FileDocument], problems: list[str], *, offline: bool = False
-) -> tuple[list[FileDocument], list[PlannedChange]]:
+    context: CommandContext, documents: Sequence[FileObject], problems: list[str], *, offline: bool = False
+) -> tuple[list[FileObject], list[PlannedChange]]:
     """Return the documents that are jobs, and a planned change for each other document. Append errors to `problems`."""
-    jobs: list[FileDocument] = []
+    jobs: list[FileObject] = []
     plans: list[PlannedChange] = []
-    places: dict[tuple[str, object], str] = {}
+    places: dict[tuple[str, object], FileObject] = {}
     objects = (document.value for document in documents if isinstance(document.value, dict))
     channels = {str(value.get("name")) for value in objects if value.get("kind") == "channel"}
     for document in documents:
-        place, value = document
+        value = document.value
         if not isinstance(value, dict):
             fix = "YAML or JSON that begins with a name" if isinstance(value, str) else "an object with a name"
-            problems.append(f"{place}: not a job: write {fix}")
+            problems.append(f"{document.locate()}: not a job: write {fix}")
             continue
         data = cast("dict[str, Any]", value)
         kind = str(data.get("kind", "job"))
         name = data.get("name", "")
         label = str(name) if kind == "job" else f"{kind}/{name}"
         if kind not in ("job", *_NON_JOB_KINDS):
-            problems.append(f"{place}: kind: unknown kind {kind!r}; use job, {', '.join(_NON_JOB_KINDS)}")
+            problems.append(f"{document.locate()}: kind: unknown kind {kind!r}; use job, {', '.join(_NON_JOB_KINDS)}")
         elif name and (kind, str(name)) in places:
-            problems.append(f"{place}: {label}: is also in {places[kind, str(name)]}; keep one of them")
+            other = places[kind, str(name)].locate()
+            problems.append(f"{document.locate()}: {label}: is also in {other}; keep one of them")
         elif kind == "job":
             jobs.append(document._replace(value={key: data[key] for key in data if key != "kind"}))
         else:
             from dkronpy.cli.jobs.apply.kinds import plan_change
+            from dkronpy.util.files.documents import FileDocument
 
+            place = document.position
             try:
-                plans.append(plan_change(None if offline else context.client, document, channels))
+                plans.append(plan_change(None if offline else context.client, FileDocument(place, value), channels))
                 plans[-1].location = place
             except ValueError as error:
-                problems.extend(f"{place}: {line}" for line in str(error).splitlines())
-        places.setdefault((kind, str(name)), place)
+                problems.extend(f"{document.locate()}: {line}" for line in str(error).splitlines())
+        places.setdefault((kind, str(name)), document)
     return jobs, plans
 
 
-def locate_problem(field: str, message: str, jobs: Sequence[FileDocument]) -> str:
-    """Prefix an error from the server with the file position and the name of the job that it concerns."""
+def locate_problem(field: str, message: str, jobs: Sequence[FileObject]) -> str:
+    """Prefix an error from the server with the line, the job and the field that it concerns, as they were written."""
+    from dkronpy.client.short_form import ALL_OPTIONS
+
     match = JOB_INDEX_PATTERN.match(field)
     if match is None:
         return f"{field}: {message}" if field else message
-    place, value = jobs[int(match[1])]
-    name = value.get("name")
-    return f"{place}: {f'{name}: ' if name else ''}{field[match.end() :] or 'the job'}: {message}"
+    job = jobs[int(match[1])]
+    place, field = _locate_field(job, field[match.end() :])
+    if field == "executor" and message.startswith("is missing"):
+        message += ". With a command, script or url, you can leave it out"
+    elif message.startswith("unknown field") and "." not in field:
+        message = re.sub(rf"executor_config\.(?=(?:{'|'.join(ALL_OPTIONS)})\?)", "", message)
+    name = job.value.get("name")
+    return f"{place}: {f'{name}: ' if name else ''}{field or 'the job'}: {message}"
+
+
+def _locate_field(job: FileObject, field: str) -> tuple[str, str]:
+    """Return the file and line of a field of the long form, and the name that it has there."""
+    from dkronpy.client.short_form import find_written
+
+    path, name = find_written(job.written.parts, field) if job.written else ((), field)
+    return job.locate(path), name
+
+
+def note_manual_jobs(context: CommandContext, jobs: Sequence[FileObject]) -> None:
+    if names := [str(job.value["name"]) for job in jobs if job.written and job.written.is_manual_by_default]:
+        context.warn(f"{join_names(names)}: manual (no schedule and no parent): start with dkron job run {names[0]}")
+
+
+def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> list[str]:
+    """Return the enabled jobs that are named like steps of these chains and tied to one, but are in no file."""
+    chains = {job.value["name"]: job.written.chain for job in jobs if job.written and job.written.chain}
+    if not chains:
+        return []
+    known = {str(job.value.get(field)) for job in jobs for field in ("name", "renamed_from")}
+    graph = {job["name"]: job for job in context.client.graph() if not job["disabled"]}
+    former: list[str] = []
+    queue = [*chains.items()]
+    for name, chain in queue:
+        tied = [*graph[name]["children"], *(each["job"] for each in graph[name]["parents"])] if name in graph else []
+        for other in tied:
+            if other.startswith(f"{chain}-") and other in graph and other not in known:
+                known.add(other)
+                former.append(other)
+                queue.append((other, chain))
+    return former
 
 
 def locate_warnings(plans: Sequence[PlannedChange]) -> list[str]:

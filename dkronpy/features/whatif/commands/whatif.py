@@ -2,15 +2,12 @@
 
 import argparse
 from datetime import date, datetime, time, timedelta
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable, add_time
-from dkronpy.cli.jobs.apply.files import locate_problem, read_files, split_documents
+from dkronpy.cli.jobs.apply.files import FileObject, locate_problem, read_files, split_documents
 from dkronpy.client import Refused
-
-if TYPE_CHECKING:
-    from dkronpy.util.files.documents import FileDocument
 
 _HELP_DETAILS = """\
 Compares the upcoming runs with and without your changes. Files have the same
@@ -117,15 +114,13 @@ def _parse_period(arguments: argparse.Namespace, today: date) -> dict[str, str |
     return {"from": start, "to": end}
 
 
-def _is_ignored(document: FileDocument) -> bool:
+def _is_ignored(document: FileObject) -> bool:
     return isinstance(document.value, dict) and cast("dict[str, object]", document.value).get("kind") in _IGNORED_KINDS
 
 
-def _build_changed_jobs(context: CommandContext, arguments: argparse.Namespace) -> list[FileDocument]:
+def _build_changed_jobs(context: CommandContext, arguments: argparse.Namespace) -> list[FileObject]:
     """Return the jobs of --job with their changes. --schedule replaces all of a job's schedules and dependencies."""
-    from dkronpy.util.files.documents import FileDocument
-
     changes: dict[str, Any] = {"timezone": arguments.timezone} if arguments.timezone else {}
     if arguments.schedule:
         changes |= {"schedule": arguments.schedule, "schedules": [], "parent_job": "", "depends_on": None}
-    return [FileDocument("--job", {**context.client.job(name), **changes}) for name in dict.fromkeys(arguments.job)]
+    return [FileObject("--job", {**context.client.job(name), **changes}) for name in dict.fromkeys(arguments.job)]

@@ -141,17 +141,17 @@ SHELL = '{"executor": "shell", "executor_config": {"command": "date"}}'
 def test_an_object_may_wrap_the_list(client: Client, apply: Apply) -> None:
     assert apply(f"jobs: [{JOB}]").code == 0
     assert names(client) == ["a"]
-    assert "document 1: remove version" in apply(f"version: 1\njobs: [{JOB}]").err
-    assert "document 1: jobs: must be a list" in apply("jobs: 5").err
+    assert "line 1: remove version" in apply(f"version: 1\njobs: [{JOB}]").err
+    assert "line 1: jobs: must be a list" in apply("jobs: 5").err
     for text in (f"jobs: {{a: {JOB}}}", f"a: {JOB}"):
-        assert mentions(apply(text).err, "document 1:…list…- name: a")
+        assert mentions(apply(text).err, "line 1:…list…- name: a")
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("{name: A b, schedule: '@hourly'}", "document 1: A b: name: …'A'"),
-        ("{schedule: '@hourly'}", "document 1: name: is missing"),
+        ("{name: A b, schedule: '@hourly'}", "line 1: A b: name: …'A'"),
+        ("{schedule: '@hourly'}", "line 1: name: is missing"),
         ("{name: [5], schedule: '@hourly'}", "name: must be a string"),
         ("{name: a, schedule: '61 * * * *', executor: shell, executor_config: {command: x}}", "a: schedule: "),
         (
@@ -173,7 +173,7 @@ def test_an_object_may_wrap_the_list(client: Client, apply: Apply) -> None:
         ("{kind: acl, name: a}", "kind: …'acl'…job, group, calendar, channel, role, settings"),
         ("[[5]]", "not a job…object"),
         ("name='a'", "not a job…YAML or JSON"),
-        (f"[{JOB}, {JOB}]", "item 2: a: is also in"),
+        (f"[{JOB}, {JOB}]", "line 1: a: is also in"),
         (
             "{name: a, parent_job: gone, executor: shell, executor_config: {command: x}}",
             "a: parent_job: …no job 'gone'",
@@ -195,13 +195,13 @@ def test_nothing_is_written_if_any_job_is_invalid(client: Client, apply: Apply, 
     for prefix in ("", good) if "is empty" not in message and "line 2" not in message else ("",):
         result = apply(prefix + text)
         assert (result.code, result.out) == (2, "")
-        assert mentions(result.err, message.replace("document 1", "document 2" if prefix else "document 1"))
+        assert mentions(result.err, message.replace("line 1", "line 3" if prefix else "line 1"))
     assert names(client) == []
 
 
 def test_every_problem_is_reported_at_once(client: Client, apply: Apply) -> None:
-    result = apply("[{name: a, schedule: x, retries: -1, executor: shell}, {name: b, retries: many}, 5, {kind: x}]")
-    for problem in ("item 1: a: retries", "item 2: b: retries", "item 3: not a job", "item 4: kind"):
+    result = apply("[{name: a, schedule: x, retries: -1, executor: shell},\n{name: b, retries: many},\n5,\n{kind: x}]")
+    for problem in ("line 1: a: retries", "line 2: b: retries", "line 3: not a job", "line 4: kind"):
         assert problem in result.err
 
 
@@ -279,7 +279,12 @@ def test_numbers_arrive_as_written(server: FakeServer, apply: Apply) -> None:
     server.on("POST", "/v1/apply", lambda request: sent.append(request.body) or [])
     apply("{name: a, tags: {version: 1.10, part: .5}, retry: {factor: 1.5}}")
     (job,) = sent[0]["jobs"]
-    assert job == {"name": "a", "tags": {"version": 1.1, "part": ".5"}, "retry": {"factor": 1.5}}
+    assert job == {
+        "name": "a",
+        "schedule": "@manually",
+        "tags": {"version": 1.1, "part": ".5"},
+        "retry": {"factor": 1.5},
+    }
 
 
 CHANGED = (

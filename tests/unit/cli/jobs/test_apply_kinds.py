@@ -138,7 +138,7 @@ def test_what_show_prints_can_be_applied(dkron: Dkron, server: FakeServer, tmp_p
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("{kind: group, name: a}", "document 1: group/a: max: is missing"),
+        ("{kind: group, name: a}", "line 1: group/a: max: is missing"),
         ("{kind: group, name: a, max: 0}", "group/a: max: …at least 1"),
         ("{kind: group, max: 1}", "group: name: …string"),
         ("{kind: group, name: a/b, max: 1}", "can't name a group"),

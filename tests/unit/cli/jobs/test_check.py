@@ -127,9 +127,8 @@ def test_the_schema_is_current(dkron: Dkron, monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_the_schema_accepts_the_examples_in_the_documentation() -> None:
-    sign = re.compile(
-        rf"^(- |  )?(executor|script|script_file|kind(?=: ({'|'.join(HANDLERS_BY_KIND)}))):", re.MULTILINE
-    )
+    kinds = "|".join(HANDLERS_BY_KIND)
+    sign = re.compile(rf"(?m)^((- |  )?(executor|script|script_file|kind(?=: ({kinds})))|command|url|steps|defaults):")
     pages = "".join(page.read_text() for page in (ROOT / "README.md", *ROOT.glob("docs/**/*.md")))
     blocks = map(textwrap.dedent, re.findall(r"(?s)```yaml[^\n]*\n(.*?)```", pages))
     examples = [document for block in blocks if sign.search(block) for document in parse_documents(block)]

@@ -21,7 +21,7 @@ def test_a_path_is_read_beside_the_file(dkron: Dkron, server: FakeServer, file: 
     file.write_text(f"name: a\n{line}")
     assert dkron("apply", str(file.parent)).code == 0
     (job,) = server.seen("POST")[0].body["jobs"]
-    assert job == {"name": "a", "executor": "shell", "executor_config": {"script": "#!/bin/sh\ndate"}}
+    assert (job["executor"], job["executor_config"]) == ("shell", {"script": "#!/bin/sh\ndate"})
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,266 @@
+"""Expands the short form of jobs into the form that the API takes. Servers know nothing of it.
+
+`expand_job` moves options such as `command` from the top level to `executor_config`. Files also have `defaults` and
+`steps`, which `expand_in_file` resolves. Whatever else is wrong with a job is left for the server to report."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple, cast
+
+type Fields = dict[str, Any]
+type Path = tuple[str | int, ...]
+"""The keys and indexes that lead to a value."""
+
+OPTIONS: Final = {
+    "command": "The command. A text runs in `/bin/sh`, and a list without a shell. `executor` defaults to `shell`.",
+    "url": "The URL to call. `executor` defaults to `http`.",
+    "method": "The method of the call. With `url`, the default is `POST` if there is a body, and otherwise `GET`.",
+    "headers": "The headers of the call.",
+    "body": "The body of the call. An object or a list is sent as JSON.",
+    "env": "Environment variables.",
+    "cwd": "The working directory on the node.",
+    "timeout": "How long each attempt may take.",
+}
+"""The executors' options that may stand at the top level, with their descriptions."""
+_SCRIPTS: Final = ("script", "script_file")
+"""These may stand there, too, but the API knows that itself."""
+ALL_OPTIONS: Final = (*OPTIONS, *_SCRIPTS)
+_WORK: Final = ("command", "url", *_SCRIPTS)
+_DETAILS: Final = tuple(option for option in OPTIONS if option not in _WORK)
+_UNUSED_DETAILS: Final = {"shell": ("method", "headers", "body"), "http": ("env", "cwd"), "external": _DETAILS}
+"""By executor, the defaults that are meant for other jobs."""
+_STARTERS: Final = ("schedule", "schedules", "depends_on", "parent_job")
+_FIRST_STEP_FIELDS: Final = (
+    *_STARTERS, "spread", "calendars", "blackouts", "hash", "hash_id", "starts_at", "expires_at", "catchup",
+    "disabled", "ephemeral", "parameters", "approval", "displayname",
+)  # fmt: skip
+"""The fields of a chain that are about its start. All others apply to each step."""
+_UNMERGED: Final = ("body", "depends_on")
+
+
+class ShortFormError(ValueError):
+    """A job can't be expanded because of the field at `path`."""
+
+    def __init__(self, path: Path, problem: str) -> None:
+        super().__init__(f"{path[-1]}: {problem}")
+        self.path = path
+
+
+class Part(NamedTuple):
+    """An object that gives a job some of its fields, as it was written: the job or step, its chain, or `defaults`."""
+
+    path: Path
+    fields: Mapping[str, Any]
+
+
+class FileJob(NamedTuple):
+    """An expanded job, and the parts that it was made from, its own first."""
+
+    fields: Fields
+    parts: Sequence[Part]
+    chain: str = ""
+    """The name of the chain, if the job is a step."""
+    is_manual_by_default: bool = False
+
+
+# ---- Options at the top level.
+
+
+def expand_job(job: Mapping[str, Any]) -> Fields:
+    """Return a job with its options in `executor_config`, and with what follows from them. Raises ShortFormError."""
+    expanded = _nest(Part((), job), tuple(OPTIONS))
+    executor = _find_executor(job)
+    config = expanded.get("executor_config")
+    command = job.get("command")
+    if command is not None or job.get("url") is not None:
+        expanded["executor"] = job.get("executor") or executor
+    if executor == "shell" and isinstance(command, str) and config:
+        config.setdefault("shell", True)
+    if executor == "http" and job.get("url") is not None and config:
+        config.setdefault("method", "GET" if config.get("body") is None else "POST")
+    if intended := job.get("intended"):
+        fields: list[Any] = intended if isinstance(intended, list) else [intended]
+        if any(field in ALL_OPTIONS for field in fields):
+            expanded["intended"] = [f"executor_config.{each}" if each in ALL_OPTIONS else each for each in fields]
+    return expanded
+
+
+def _nest(part: Part, options: Sequence[str]) -> Fields:
+    """Move these options to `executor_config`. Raises ShortFormError if any fields of the part contradict."""
+    path, fields = part
+    if not fields.get("executor") and len(work := [name for name in _WORK if fields.get(name) is not None]) > 1:
+        raise ShortFormError((*path, work[1]), f"can't be combined with {work[0]}: remove one, or write two steps")
+    moved = {name: fields[name] for name in options if fields.get(name) is not None}
+    rest = {name: value for name, value in fields.items() if name not in options}
+    if not moved:
+        return rest
+    _check_options(part, options)
+    return {**rest, "executor_config": {**_options_of(fields), **moved}}
+
+
+def _check_options(part: Part, options: Sequence[str]) -> None:
+    """Raise ShortFormError unless these options can be moved to `executor_config` without a loss."""
+    if not isinstance(part.fields.get("executor_config") or {}, Mapping):
+        raise ShortFormError((*part.path, "executor_config"), "must be an object")
+    config = _options_of(part.fields)
+    for name in options:
+        if part.fields.get(name) is not None and name in config:
+            raise ShortFormError((*part.path, name), f"is also set as executor_config.{name}: keep one of them")
+
+
+def _options_of(fields: Mapping[str, Any]) -> Mapping[str, Any]:
+    return config if isinstance(config := fields.get("executor_config"), Mapping) else {}
+
+
+def _find_executor(job: Mapping[str, Any]) -> str:
+    return str(job.get("executor") or ("shell" if job.get("url") is None else "http")).lower()
+
+
+# ---- Defaults and steps.
+
+
+def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
+    """Return the jobs that an object in a file stands for: itself, or its steps. Raises ShortFormError."""
+    if defaults is not None:
+        _refuse(defaults, ("name", "kind", "renamed_from", "steps"), "can't be a default: write it in each job")
+    _refuse(job, ("defaults",), "belongs beside jobs, at the top of the file. Steps get the fields of their chain")
+    outer = [defaults] if defaults else []
+    if "steps" not in job.fields:
+        return [_combine([job, *outer])]
+    _refuse(job, _WORK, "can't be combined with steps: make it a step")
+    chain = _name_of(job)
+    steps = _steps_of(job)
+    if any(map(job.fields.get, _STARTERS)):
+        _refuse(steps[0], _STARTERS, "the chain already says what starts its first step: keep one of them")
+    names = {_name_of(step): f"{chain}-{_name_of(step)}" for step in steps}
+    jobs: list[FileJob] = []
+    for step in steps:
+        fields = {**step.fields, "name": names[_name_of(step)]}
+        fields |= {key: _rename_parents(fields[key], names) for key in ("depends_on", "parent_job") if key in fields}
+        if former := job.fields.get("renamed_from"):
+            fields.setdefault("renamed_from", f"{former}-{_name_of(step)}")
+        inherited = [job, *outer]
+        if jobs:
+            _refuse(step, ("schedule", "schedules"), "only the first step can have one: move it to the chain")
+            inherited = [Part(path, _without(given, _FIRST_STEP_FIELDS)) for path, given in inherited]
+            if fields.get("depends_on") is None and not fields.get("parent_job"):
+                fields["depends_on"] = jobs[-1].fields["name"]
+        inherited[0] = Part(job.path, _without(inherited[0].fields, ("steps",)))
+        jobs.append(_combine([Part(step.path, fields), *inherited])._replace(chain=chain))
+    return jobs
+
+
+def _refuse(part: Part, names: Sequence[str], problem: str) -> None:
+    if name := next((name for name in names if name in part.fields), None):
+        raise ShortFormError((*part.path, name), problem)
+
+
+def _without(fields: Mapping[str, Any], names: Sequence[str]) -> Fields:
+    return {name: value for name, value in fields.items() if name not in names}
+
+
+def _name_of(part: Part) -> str:
+    name = part.fields.get("name")
+    if name is None or name == "" or isinstance(name, (dict, list)):
+        raise ShortFormError((*part.path, "name"), "is missing: a chain and each of its steps need one")
+    return str(name)
+
+
+def _steps_of(chain: Part) -> list[Part]:
+    given = chain.fields["steps"]
+    steps: list[Any] = given if isinstance(given, list) else []
+    if not (steps and all(isinstance(step, dict) for step in steps)):
+        raise ShortFormError((*chain.path, "steps"), "must be a list of objects such as {name: load, command: make}")
+    return [Part((*chain.path, "steps", index), step) for index, step in enumerate(steps)]
+
+
+def _rename_parents(value: Any, names: Mapping[str, str]) -> Any:
+    """Replace the names of steps with those of their jobs, in any form of `depends_on`."""
+    if isinstance(value, list):
+        return [_rename_parents(item, names) for item in cast("list[Any]", value)]
+    if isinstance(value, dict):
+        fields: Fields = value
+        return fields | {key: _rename_parents(fields[key], names) for key in ("parents", "job") if key in fields}
+    return names.get(str(value), value)
+
+
+def _combine(parts: Sequence[Part]) -> FileJob:
+    """Return the job with the fields of all parts. Earlier parts take precedence."""
+    job: Fields = {}
+    for part in reversed(parts):
+        _check_options(part, ALL_OPTIONS)
+        job = _override(job, part)
+    own = parts[0].fields
+    if len(parts) > 1:
+        unused = [name for name in _UNUSED_DETAILS.get(_find_executor(job), ()) if not _has_option(own, name)]
+        job["executor_config"] = _without(_options_of(job), unused)
+        if "same_node" not in own and not (job.get("depends_on") or job.get("parent_job")):
+            job.pop("same_node", None)
+    # An empty schedule is no request for a manual job. It may come from a template with an unset variable.
+    is_manual = not ("schedule" in job or any(map(job.get, _STARTERS)) or _find_executor(job) == "external")
+    return FileJob(expand_job(job | {"schedule": "@manually"} if is_manual else job), parts, "", is_manual)
+
+
+def _has_option(fields: Mapping[str, Any], name: str) -> bool:
+    return name in fields or name in _options_of(fields)
+
+
+def _override(outer: Fields, part: Part) -> Fields:
+    """Return the `outer` fields with those of a part. A part that says what runs, or when, replaces all of that."""
+    own = _nest(part, _DETAILS)
+    if not outer:
+        return own
+    if any(map(own.get, _STARTERS)):
+        outer = _without(outer, _STARTERS)
+    if outer.get("notify") and own.get("notify"):  # A list of channels is short for `to`, and keeps the other fields.
+        for fields in (outer, own):
+            if not isinstance(fields["notify"], dict):
+                fields["notify"] = {"to": fields["notify"]}
+    replaced = [name for name in _DETAILS if name in part.fields and part.fields[name] is None]
+    if any(_has_option(own, name) for name in _WORK):
+        replaced += _WORK
+    outer = _without(outer, replaced) | {"executor_config": _without(_options_of(outer), replaced)}
+    for name in ("env", "headers"):
+        values = [_options_of(fields).get(name) for fields in (outer, own)]
+        if all(values) and not all(isinstance(value, dict) for value in values):
+            raise ShortFormError((*part.path, name), f"can only be added to the inherited {name} if both are objects")
+    return _merge(outer, own)
+
+
+def _merge(outer: Fields, own: Fields) -> Fields:
+    merged = {**outer}
+    for name, value in own.items():
+        if value is None and name in outer:
+            del merged[name]
+        elif name not in _UNMERGED and isinstance(value, dict) and isinstance(outer.get(name), dict):
+            merged[name] = _merge(outer[name], value)
+        else:
+            merged[name] = value
+    return merged
+
+
+# ---- From a field of an expanded job back to what was written.
+
+
+def find_written(parts: Sequence[Part], field: str) -> tuple[Path, str]:
+    """Return where a field such as `executor_config.env.A` was written, and its name there, such as `env.A`. For a
+    missing field, return the nearest place."""
+    keys = field.split(".")
+    spellings = [keys]
+    if keys[0] == "executor_config" and keys[1:] and keys[1] in ALL_OPTIONS:
+        spellings.append(keys[1:])
+    best = (len(keys), parts[0].path, field)
+    for part in parts:
+        for spelling in spellings:
+            found = _follow(part.fields, spelling)
+            if found and (missing := len(spelling) - len(found)) < best[0]:
+                best = (missing, (*part.path, *found), ".".join(spelling))
+    return best[1:]
+
+
+def _follow(value: object, keys: Sequence[str]) -> Path:
+    """Return those of the keys that lead to a value."""
+    if keys and isinstance(value, dict) and keys[0] in value:
+        return (keys[0], *_follow(cast("Fields", value)[keys[0]], keys[1:]))
+    if keys and isinstance(value, list) and keys[0].isdecimal() and int(keys[0]) < len(value):
+        return (int(keys[0]), *_follow(cast("list[Any]", value)[int(keys[0])], keys[1:]))
+    return ()
