@@ -434,6 +434,35 @@ paths:
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/approvals:
+    get:
+      operationId: approvals
+      x-needs: view
+      tags: [jobs]
+      summary: The runs that wait for approval, the oldest first.
+      parameters:
+      - name: job
+        description: Only of this job.
+        in: query
+        schema: {type: string}
+      responses:
+        '200':
+          description: OK.
+          headers:
+            X-Total-Count:
+              description: The total number, regardless of `_start` and `_end`.
+              required: true
+              schema: {type: string}
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/Approval'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
   /v1/backfills:
     get:
       operationId: backfills
@@ -3056,6 +3085,75 @@ paths:
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/runs/{run}/approval:
+    get:
+      operationId: approval
+      x-needs: view
+      tags: [jobs]
+      summary: A run that waits for approval, with its parameters and its parents' data.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Run'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Approval'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: The run doesn't wait for approval.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/jobs/{job}/runs/{run}/approve:
+    post:
+      operationId: approve
+      x-needs: view
+      tags: [jobs]
+      summary: Let a run start that waits for approval. You need the role in the job's `approval`, or be an administrator.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Run'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                comment: {type: string, maxLength: 200, nullable: true, description: 'Why you approve or reject it, for the run''s record
+                    and the audit log.'}
+              additionalProperties: false
+      responses:
+        '200':
+          description: What you have approved.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Approval'}
+        '202':
+          description: Your answer is stored, but no leader has applied it yet.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Approval'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: The run doesn't wait for approval.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/jobs/{job}/runs/{run}/chain:
     get:
       operationId: getChain
@@ -3081,6 +3179,49 @@ paths:
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/runs/{run}/reject:
+    post:
+      operationId: reject
+      x-needs: view
+      tags: [jobs]
+      summary: Skip a run that waits for approval. You need the role in the job's `approval`, or be an administrator.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Run'}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                comment: {type: string, maxLength: 200, nullable: true, description: 'Why you approve or reject it, for the run''s record
+                    and the audit log.'}
+              additionalProperties: false
+      responses:
+        '200':
+          description: What you have rejected.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Approval'}
+        '202':
+          description: Your answer is stored, but no leader has applied it yet.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Approval'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409':
+          description: The run doesn't wait for approval.
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+        '507': {$ref: '#/components/responses/Full'}
   /v1/jobs/{job}/runs/{run}/rerun:
     post:
       operationId: rerun
@@ -6328,6 +6469,15 @@ components:
               description: 'With `require: all`, which waiting run is used if the parents have no common ancestor.'
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
+        approval:
+          type: object
+          required: [role]
+          properties:
+            role: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: The role whose holders may approve
+                or reject a run. It must cover the job. Administrators always may.}
+            timeout: {type: string, nullable: true, default: 1d, description: 'How long a run waits for an answer. After that, it is missed.'}
+          nullable: true
+          description: Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs.
         processors:
           type: object
           additionalProperties:
@@ -6565,6 +6715,15 @@ components:
               description: 'With `require: all`, which waiting run is used if the parents have no common ancestor.'
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
+        approval:
+          type: object
+          required: [role]
+          properties:
+            role: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: The role whose holders may approve
+                or reject a run. It must cover the job. Administrators always may.}
+            timeout: {type: string, nullable: true, default: 1d, description: 'How long a run waits for an answer. After that, it is missed.'}
+          nullable: true
+          description: Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs.
         processors:
           type: object
           additionalProperties:
@@ -6698,9 +6857,9 @@ components:
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
         starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, same_node, retry,
-        catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes, intended,
-        source, removed_from, created_at, updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced, taken_by,
-        blocked_by, outage, applied_set, pruned]
+        approval, catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes,
+        intended, source, removed_from, created_at, updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced,
+        taken_by, blocked_by, outage, applied_set, pruned]
       properties:
         id: {type: string}
         name: {type: string}
@@ -6776,6 +6935,13 @@ components:
               type: string
               enum: [same, any]
           required: [initial, factor, maximum, 'on']
+        approval:
+          type: object
+          required: [role, timeout]
+          properties:
+            role: {type: string}
+            timeout: {type: string}
+          nullable: true
         catchup:
           type: object
           properties:
@@ -7704,8 +7870,8 @@ components:
         cut: {type: boolean, description: 'Whether values were too large, so that they are shortened or left out.'}
     Action:
       type: string
-      enum: [created, changed, enabled, disabled, deleted, renamed, restored, ran, ended, cleared, paused, resumed, drained, undrained,
-        used, tested, acknowledged, read, reported, imported, switched, left, drilled, signed-in, signed-out, refused]
+      enum: [created, changed, enabled, disabled, deleted, renamed, restored, ran, ended, approved, rejected, cleared, paused, resumed,
+        drained, undrained, used, tested, acknowledged, read, reported, imported, switched, left, drilled, signed-in, signed-out, refused]
     Alarm:
       type: object
       description: A fault of the cluster.
@@ -7753,6 +7919,47 @@ components:
           type: array
           items: {type: string}
           description: What else its new name changes.
+    Approval:
+      type: object
+      description: A run that waits for approval, and what it would run with.
+      required: [job_name, run_id, role, may_answer, scheduled_time, expires_at, trigger, triggered_by, trigger_description, env, parents]
+      properties:
+        job_name: {type: string}
+        run_id: {$ref: '#/components/schemas/RunId'}
+        role: {type: string, description: 'Its holders may answer, and so may administrators.'}
+        may_answer: {type: boolean, description: Whether you may.}
+        scheduled_time: {type: string, format: date-time}
+        expires_at: {type: string, format: date-time, description: When the run is missed if nobody has answered.}
+        trigger:
+          type: string
+          enum: [schedule, manual, parent, backfill, create, file, link]
+        triggered_by: {type: string}
+        trigger_description: {type: string}
+        env:
+          type: object
+          additionalProperties: {type: string}
+          description: Its parameters, and the variables of its trigger or schedule.
+        parents:
+          type: array
+          items: {$ref: '#/components/schemas/ApprovalParent'}
+    ApprovalParent:
+      type: object
+      description: What a parent's run hands on to a run that waits for approval.
+      required: [job, run_id, status, parameters, return_data]
+      properties:
+        job: {type: string}
+        run_id: {$ref: '#/components/schemas/RunId'}
+        status: {type: string}
+        parameters:
+          type: object
+          additionalProperties: {type: string}
+          nullable: true
+          description: Null if you may not see the parent's output.
+        return_data:
+          type: object
+          additionalProperties: {}
+          nullable: true
+          description: The data of each node that has returned any. Null if you may not see the parent's output.
     Backfill:
       type: object
       description: A job's newest backfill and its progress.
@@ -8621,7 +8828,7 @@ components:
         reason:
           type: string
           enum: ['', overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full,
-            cancelled, deleted, no_report, disabled, shadow, missing_data]
+            cancelled, deleted, no_report, disabled, shadow, missing_data, approval, rejected, no_answer, job_changed]
           description: Why it was skipped or missed, or what it is waiting for.
         trigger:
           type: string
@@ -8672,6 +8879,10 @@ components:
           type: array
           items: {type: string}
           description: 'For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why.'
+        answer:
+          allOf:
+          - {$ref: '#/components/schemas/RunAnswer'}
+          description: Only if its run has waited for approval, and was approved or rejected.
     Executor:
       type: object
       description: What jobs can run.
@@ -9833,6 +10044,14 @@ components:
       properties:
         group: {type: integer, format: int64}
         run_id: {$ref: '#/components/schemas/RunId'}
+    RunAnswer:
+      type: object
+      description: Who approved or rejected a run, when, and why.
+      required: [by, at, comment]
+      properties:
+        by: {type: string}
+        at: {type: string, format: date-time, nullable: true}
+        comment: {type: string}
     RunId: {type: string, pattern: '^[0-9]{1,19}$', description: Identifies a run of a job. It is the run's `group` as text.}
     RunInShort:
       type: object
@@ -10065,7 +10284,7 @@ components:
         name: {type: string, description: 'A job, or an alarm if the problem is `fault`.'}
         problem:
           type: string
-          enum: [failed, missed, late, long, unusual, fault]
+          enum: [failed, missed, late, long, unusual, fault, approval]
         since: {type: string, format: date-time}
         ended_at: {type: string, format: date-time, nullable: true}
         count: {type: integer, description: The number of runs that failed.}

@@ -20,9 +20,9 @@ from dkronpy.features.whatif.forecast.fire_series import Effect
 
 SECTIONS = {
     "Identity": "name displayname owner owner_email notes metadata",
-    "What runs, and where": "executor executor_config parameters tags every_node wait_for_target",
+    "What runs, and where": "executor executor_config parameters tags every_node same_node wait_for_target",
     "When it runs": "schedule timezone schedules spread hash hash_id calendars blackouts starts_at expires_at",
-    "Dependencies": "depends_on parent_job",
+    "Dependencies": "depends_on parent_job approval",
     "Failures and overlap": "retries retry catchup concurrency queue_limit concurrency_groups priority",
     "Alerts and history": "notify grace expected retention processors",
 }

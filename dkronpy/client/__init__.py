@@ -35,6 +35,7 @@ __all__ = [
     "DEFAULT_URL",
     "Act",
     "Applied",
+    "Approval",
     "AsyncClient",
     "Backfill",
     "BackfillAnswer",

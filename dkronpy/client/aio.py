@@ -316,6 +316,26 @@ class AsyncClient:
         """Cancel a trigger whose run has not started, and return it."""
         return await self._request("DELETE", f"{_job_path(job)}/triggers/{_escape(str(group))}")
 
+    async def approvals(self, job: str = "") -> list[shapes.Approval]:
+        """Return the runs of one job, or of all jobs, that wait for approval. The oldest is first."""
+        return await self._request("GET", "/v1/approvals", query={"job": job or None})
+
+    async def approval(self, job: str, run: int | str) -> shapes.Approval:
+        """Return a run that waits for approval. Raises `Conflict` if it doesn't."""
+        return await self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}/approval")
+
+    async def approve(self, job: str, run: int | str, *, comment: str = "") -> shapes.Approval:
+        """Let a run start that waits for approval. Raises `Conflict` if it doesn't wait."""
+        return await self._request(
+            "POST", f"{_job_path(job)}/runs/{_escape(str(run))}/approve", body={"comment": comment}
+        )
+
+    async def reject(self, job: str, run: int | str, *, comment: str = "") -> shapes.Approval:
+        """Skip a run that waits for approval. Raises `Conflict` if it doesn't wait."""
+        return await self._request(
+            "POST", f"{_job_path(job)}/runs/{_escape(str(run))}/reject", body={"comment": comment}
+        )
+
     async def create_link(
         self, job: str, body: Mapping[str, Any], *, idempotency_key: str | None = None
     ) -> shapes.Link:

@@ -320,6 +320,22 @@ class Client:
         """Cancel a trigger whose run has not started, and return it."""
         return self._request("DELETE", f"{_job_path(job)}/triggers/{_escape(str(group))}")
 
+    def approvals(self, job: str = "") -> list[shapes.Approval]:
+        """Return the runs of one job, or of all jobs, that wait for approval. The oldest is first."""
+        return self._request("GET", "/v1/approvals", query={"job": job or None})
+
+    def approval(self, job: str, run: int | str) -> shapes.Approval:
+        """Return a run that waits for approval. Raises `Conflict` if it doesn't."""
+        return self._request("GET", f"{_job_path(job)}/runs/{_escape(str(run))}/approval")
+
+    def approve(self, job: str, run: int | str, *, comment: str = "") -> shapes.Approval:
+        """Let a run start that waits for approval. Raises `Conflict` if it doesn't wait."""
+        return self._request("POST", f"{_job_path(job)}/runs/{_escape(str(run))}/approve", body={"comment": comment})
+
+    def reject(self, job: str, run: int | str, *, comment: str = "") -> shapes.Approval:
+        """Skip a run that waits for approval. Raises `Conflict` if it doesn't wait."""
+        return self._request("POST", f"{_job_path(job)}/runs/{_escape(str(run))}/reject", body={"comment": comment})
+
     def create_link(self, job: str, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> shapes.Link:
         """Create a signed URL that runs a job without a token. Only this response contains its `path`."""
         return self._post_once(f"{_job_path(job)}/links", body, idempotency_key)

@@ -68,6 +68,27 @@ class Applied(TypedDict):
     """What else its new name changes."""
 
 
+class Approval(TypedDict):
+    """A run that waits for approval, and what it would run with."""
+
+    job_name: str
+    run_id: str
+    role: str
+    """Its holders may answer, and so may administrators."""
+    may_answer: bool
+    """Whether you may."""
+    scheduled_time: str
+    expires_at: str
+    """When the run is missed if nobody has answered."""
+    trigger: str
+    """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
+    triggered_by: str
+    trigger_description: str
+    env: dict[str, str]
+    """Its parameters, and the variables of its trigger or schedule."""
+    parents: list[dict[str, Any]]
+
+
 class Backfill(_BackfillKeywords):
     """A job's newest backfill and its progress."""
 
@@ -577,7 +598,8 @@ class Execution(TypedDict):
     reason: str
     """Why it was skipped or missed, or what it is waiting for. Values: empty, `overlap`, `paused`, `excluded`,
     `no_target`, `outside_window`, `superseded`, `not_wanted`, `too_many_targets`, `queue_full`, `group_full`,
-    `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`."""
+    `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`, `approval`, `rejected`, `no_answer`,
+    `job_changed`."""
     trigger: str
     """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
     trigger_type: str
@@ -633,6 +655,8 @@ class Execution(TypedDict):
     """For an execution that did not succeed: whether its job has worked since."""
     would_run_on: NotRequired[list[str]]
     """For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why."""
+    answer: NotRequired[dict[str, str]]
+    """Only if its run has waited for approval, and was approved or rejected."""
     output: str
     """Bytes that are not UTF-8 are shown as U+FFFD."""
     output_truncated: bool
@@ -806,6 +830,7 @@ class Job(TypedDict):
     every_node: bool | None
     same_node: bool
     retry: dict[str, Any]
+    approval: dict[str, str] | None
     catchup: dict[str, str]
     queue_limit: int
     concurrency_groups: list[str]
@@ -1324,7 +1349,7 @@ class Subject(TypedDict):
     name: str
     """A job, or an alarm if the problem is `fault`."""
     problem: str
-    """Values: `failed`, `missed`, `late`, `long`, `unusual`, `fault`."""
+    """Values: `failed`, `missed`, `late`, `long`, `unusual`, `fault`, `approval`."""
     since: str
     ended_at: str | None
     count: int

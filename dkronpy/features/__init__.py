@@ -21,6 +21,7 @@ The server imports no feature by name. It offers five extension points instead:
 
 FEATURE_NAMES = (
     "alerts",
+    "approvals",
     "reports",
     "dsari",
     "standby",

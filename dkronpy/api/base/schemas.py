@@ -213,6 +213,14 @@ class DeclinedSchema(msgspec.Struct, frozen=True, gc=False):
     reason: str
 
 
+class RunAnswerSchema(msgspec.Struct, frozen=True, gc=False):
+    """Who approved or rejected a run, when, and why."""
+
+    by: str
+    at: Timestamp | None
+    comment: str
+
+
 class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     """One attempt of a run on one node."""
 
@@ -300,6 +308,8 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     """For an execution that did not succeed: whether its job has worked since."""
     would_run_on: tuple[str, ...] | UnsetType = UNSET
     """For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why."""
+    answer: RunAnswerSchema | UnsetType = UNSET
+    """Only if its run has waited for approval, and was approved or rejected."""
 
 
 ExecutionRecord = Annotated[ExecutionSchema, msgspec.Meta(title="ExecutionRecord")]
@@ -312,6 +322,7 @@ def describe_execution(execution: Execution, output: StoredOutput | None, with_o
     obstacle = execution.obstacle
     earlier = obstacle and (obstacle.in_flight or obstacle.ahead)
     text = decode_output(output) if output else ""
+    given = execution.approval
     return ExecutionSchema(
         id=execution.id,
         job_name=execution.job,
@@ -360,6 +371,7 @@ def describe_execution(execution: Execution, output: StoredOutput | None, with_o
         external_id=execution.reported,
         would_run_on=obstacle.nodes if obstacle is not None and execution.reason == Reason.SHADOW else UNSET,
         earlier_run_id=str(earlier) if earlier else "",
+        answer=RunAnswerSchema(given.by, time_or_null(given.at), given.comment) if given and given.at else UNSET,
     )
 
 

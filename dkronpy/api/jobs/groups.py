@@ -119,7 +119,11 @@ class GroupRoutes(ContextResource, tag="groups"):
             run = (execution.job, execution.group)
             if execution.concurrency_group:
                 holding.setdefault(execution.concurrency_group, {})[run] = execution
-            elif execution.is_waiting and (job := self._mirror.jobs.get(execution.job)) is not None:
+            elif (
+                execution.is_waiting
+                and not execution.awaits_approval
+                and (job := self._mirror.jobs.get(execution.job)) is not None
+            ):
                 for name in job.value.concurrency_groups:
                     waiting.setdefault(name, {})[run] = execution
         return holding, waiting

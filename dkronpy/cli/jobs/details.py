@@ -157,6 +157,8 @@ def _describe_run_policies(job: Job) -> Iterator[Detail]:
     yield Detail("Groups", ", ".join(job.get("concurrency_groups", ())))
     yield Detail("Priority", str(job.get("priority") or ""))
     yield Detail("Queue", f"up to {job['queue_limit']} waiting runs" if "queue_limit" in job else "")
+    if approval := job.get("approval"):
+        yield Detail("Approval", f"by the role {approval['role']}, within {approval['timeout']}")
     yield Detail("Node", "the same as its parent" if job.get("same_node") else "")
     yield Detail("Waits for node", target if (target := job.get("wait_for_target", "0s")) != "0s" else "")
     yield Detail("Catch-up", f"{catchup['policy']} within {catchup['window'] or 'half the interval (1m to 12h)'}")

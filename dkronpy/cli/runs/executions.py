@@ -196,6 +196,7 @@ def show_execution(context: CommandContext, arguments: Namespace) -> None:
         Detail("Check", execution.get("check", ""), state_style(execution.get("check", ""))),
         Detail("Cause", describe_cause(execution)),
         Detail("Ended by", execution.get("ended_by", "")),
+        Detail("Answered by", ": ".join(filter(None, map(execution.get("answer", {}).get, ("by", "comment"))))),
         Detail("Trigger", _describe_trigger(execution)),
         Detail("Type", execution["trigger_type"] if execution["trigger_type"] != execution["trigger"] else ""),
         Detail("Description", execution["trigger_description"]),

@@ -25,6 +25,7 @@ from dkronpy.core.values.document import READ_ONLY, Document
 from dkronpy.core.values.fields import (
     CHOICE,
     MAX_MAP_ENTRIES,
+    Duration,
     Env,
     GroupName,
     List,
@@ -40,7 +41,7 @@ from dkronpy.core.values.fields import (
     WholeSeconds,
     parse_document,
 )
-from dkronpy.core.values.units import HOUR, MINUTE, SECOND, DurationNs, TimeNs
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, DurationNs, TimeNs
 
 MAX_RETRIES: Final = 100
 MAX_QUEUED_RUNS: Final = 1000
@@ -159,6 +160,23 @@ class ScheduleEntry(Document, frozen=True, gc=False, omit_defaults=True):
         return {"schedule": data} if isinstance(data, str) else data
 
 
+class ApprovalPolicy(Document, frozen=True, gc=False, omit_defaults=True):
+    """Who has to approve each run. A role's name is short for an object with only `role`."""
+
+    role: Name
+    """The role whose holders may approve or reject a run. It must cover the job. Administrators always may."""
+    timeout: Duration = DAY
+    """How long a run waits for an answer. After that, it is missed."""
+
+    @classmethod
+    def expand_shorthand(cls, data: Any) -> Any:
+        return {"role": data} if isinstance(data, str) else data
+
+    def check(self) -> None:
+        if self.timeout < SECOND:
+            raise ValueError("timeout must be at least 1s")
+
+
 def _deduplicate(names: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
@@ -246,6 +264,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """Runs the job after each success of the named job, as in Dkron. `depends_on` can name several parents."""
     depends_on: Dependency | None = None
     """The parents whose runs start the job, instead of `parent_job` or a schedule."""
+    approval: ApprovalPolicy | None = None
+    """Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs."""
     processors: Annotated[dict[MapKey, ValueMap], Field(max_length=MAX_MAP_ENTRIES)] = {}
     """What happens to the output of each execution: the options of `log`, `files`, `syslog`, `fluent`, `elasticsearch`,
     `email` and `slack`."""
@@ -324,7 +344,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_fenced(self) -> bool:
         """Whether the job is stored with `FENCE_TAG`."""
-        return self.same_node
+        return self.same_node or self.approval is not None
 
     @property
     def awaits_cutover(self) -> bool:
@@ -426,7 +446,7 @@ def tried_definition(state: JobState) -> Job | None:
 def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str, str]]:
     """Yield (field, message) for each field that conflicts with another."""
     if job.is_external:
-        for field in ("parent_job" if job.parent_job else "depends_on", "retries", "concurrency_groups"):
+        for field in ("parent_job" if job.parent_job else "depends_on", "retries", "concurrency_groups", "approval"):
             if getattr(job, field):
                 yield field, "can't be used with the executor external: dkronpy doesn't start the job"
     elif not (schedule_optional or job.schedule or job.schedules or job.parents):

@@ -190,6 +190,16 @@ class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by: str = ""
 
 
+class Answer(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A stored request to approve or reject a run of the job's `revision`. Its key names the run."""
+
+    approves: bool
+    revision: TimeNs
+    at: TimeNs
+    by: str
+    comment: str = ""
+
+
 class ConcurrencyGroup(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A cluster-wide limit on the runs in flight of all jobs that name the group."""
 

@@ -38,6 +38,9 @@ class PlanObserver:
         """Handle a scheduled run that starts later than the job's `grace` allows."""
         return state
 
+    def on_awaiting_approval(self, run: Execution) -> None:
+        """Handle a run that begins to wait for approval."""
+
     def on_skipped(self, state: JobState, job: Job, result: Execution) -> JobState:
         """Handle an automatic or planned run that is skipped, for example because of a pause or an overlap."""
         return state

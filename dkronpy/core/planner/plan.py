@@ -11,6 +11,7 @@ from dkronpy.core.planner.results.dependents import start_dependents
 from dkronpy.core.planner.results.external_runs import apply_reports, check_external_runs
 from dkronpy.core.planner.results.imported_runs import count_imported
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.approvals import apply_answers, end_outdated_requests
 from dkronpy.core.planner.starting.attempts import enqueue_due_retries, resend_dispatches
 from dkronpy.core.planner.starting.backfills import check_backfills
 from dkronpy.core.planner.starting.kills import apply_kills
@@ -83,8 +84,10 @@ def _update_definitions(scheduler: SchedulerState, step: Step, now: TimeNs) -> N
 
 def _check_waiting_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
     """Kills come first, so that a waiting run is cancelled instead of started and then killed. Queued runs get free
-    slots before backfills and new fires do."""
+    slots before backfills and new fires do. An answer that has come in time counts before its run can expire."""
     apply_kills(scheduler, step, now)
+    end_outdated_requests(scheduler, step, now)
+    apply_answers(scheduler, step, now)
     resend_dispatches(scheduler, step, now)
     start_queued(scheduler, step, now)
     scheduler.hold.plan(step, now)

@@ -202,7 +202,7 @@ class SchedulerState(JobDefinitions):
         has_requests = (self.kills.unhandled or self.reports.unhandled) and not self.upcoming_edits
         may_start = (has_requests or any(self.ended_runs.values())) and not self.backlogs
         may_adopt = self.newly_edited or (self.cursor.sweeps and not self.backlogs)
-        has_leftovers = may_adopt or self.nodes.has_unwritten
+        has_leftovers = may_adopt or self.nodes.has_unwritten or inbox.answers or self.queue.to_review
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now

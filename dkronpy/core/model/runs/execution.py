@@ -186,11 +186,19 @@ class Reason(StrEnum):
     """The job is a shadow, whose fires are only recorded."""
     MISSING_DATA = "missing_data"
     """A parent's return data was lost, or a parent's variable that the job uses has no value."""
+    APPROVAL = "approval"
+    """A person has to approve the run. Only waiting runs have this reason."""
+    REJECTED = "rejected"
+    """A person has rejected the run."""
+    NO_ANSWER = "no_answer"
+    """Nobody has approved or rejected the run in time."""
+    JOB_CHANGED = "job_changed"
+    """The job was edited before the execution started, and nobody has approved the new definition for this run."""
 
 
 _MISSED_REASONS = frozenset(
     {Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED, Reason.NO_REPORT}
-    | {Reason.MISSING_DATA}
+    | {Reason.MISSING_DATA, Reason.NO_ANSWER, Reason.JOB_CHANGED}
 )
 
 
@@ -251,6 +259,16 @@ class Declined(msgspec.Struct, frozen=True, gc=False):
 
     node: str
     reason: str
+
+
+class RunApproval(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A run's need for approval, and the answer. It only holds for the job's `revision`, which is a `Job.since`."""
+
+    revision: TimeNs
+    at: TimeNs = 0
+    """When the user `by` answered, or 0 if nobody has."""
+    by: str = ""
+    comment: str = ""
 
 
 RECALLED_ERROR: Final = (
@@ -334,6 +352,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the lines of its output were written, as encoded `OutputMarks`. Empty if that is unknown."""
     declined: tuple[Declined, ...] = ()
     """The nodes that had this attempt before `node` and could not start it, in that order."""
+    approval: RunApproval | None = None
 
     @property
     def key(self) -> tuple[str, int, int, str]:
@@ -402,7 +421,12 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """How late the run started. It is None before the start, for retries, and for backfills of past fires."""
         if self.attempt != 1 or self.started is None or self.trigger is Trigger.BACKFILL:
             return None
-        return max(self.started - (self.fire or self.group), 0)
+        return max(self.started - (self.due or self.group), 0)
+
+    @property
+    def due(self) -> TimeNs:
+        """When the run should have started: at its nominal time, or when it was approved."""
+        return self.fire if self.approval is None else max(self.fire, self.approval.at)
 
     @property
     def start_delay(self) -> DurationNs | None:
@@ -442,6 +466,10 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def is_waiting(self) -> bool:
         """Whether this is the placeholder of a run that waits for its turn or for a node, and has no node yet."""
         return self.state is ExecutionState.QUEUED and not self.attempt
+
+    @property
+    def awaits_approval(self) -> bool:
+        return self.approval is not None and not self.approval.at and self.is_waiting
 
 
 def execution_id(group: int, attempt: int, node: str) -> str:

@@ -33,6 +33,10 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.DISABLED: "the job was disabled, or outside starts_at and expires_at",
     Reason.SHADOW: "the job was a shadow",
     Reason.MISSING_DATA: "it lacked data from its parents",
+    Reason.APPROVAL: "somebody has to approve it",
+    Reason.REJECTED: "it was rejected",
+    Reason.NO_ANSWER: "nobody approved or rejected it in time",
+    Reason.JOB_CHANGED: "the job was edited, and this run has no approval for the new definition",
 }
 _WAITING_TEXTS: Final[dict[str, str]] = {
     **_REASON_TEXTS,
@@ -53,7 +57,9 @@ _BEHIND_TEXTS: Final[dict[str, str]] = {
 }
 _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
 """The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
-_SELF_EXPLAINING_REASONS: Final = frozenset({Reason.CANCELLED, Reason.EXCLUDED, Reason.NO_TARGET, Reason.MISSING_DATA})
+_SELF_EXPLAINING_REASONS: Final = frozenset(
+    {Reason.CANCELLED, Reason.EXCLUDED, Reason.NO_TARGET, Reason.MISSING_DATA, Reason.REJECTED}
+)
 """For these reasons, a skipped execution's `error` is already the whole explanation."""
 _EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}
 _DEFAULT_ADVICE: Final = "If its work can't wait, run it again for that time."
@@ -67,6 +73,7 @@ _ADVICE: Final[dict[str, str]] = {
     Reason.NOT_WANTED: f"{_DEFAULT_ADVICE} With another catchup policy, such runs start late.",
     Reason.SHADOW: "",
     Reason.MISSING_DATA: "",
+    Reason.REJECTED: "",
 }
 
 

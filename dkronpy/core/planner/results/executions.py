@@ -147,5 +147,6 @@ def plan_retry(
         env=failed.env,
         origin=failed.origin,
         concurrency_group=failed.concurrency_group,
+        approval=failed.approval,
         retry_of="" if node == failed.node else failed.node,
     )

@@ -18,6 +18,7 @@ from dkronpy.core.model.runs.execution import (
     ExecutionState,
     Obstacle,
     Reason,
+    RunApproval,
     Trigger,
 )
 from dkronpy.core.model.runs.trial import is_trial_of
@@ -84,10 +85,30 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
         detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
         _skip(scheduler, step, template, Blocker(Reason.OVERLAP, detail))
+    elif job.approval is not None:
+        _ask_for_approval(scheduler, step, job, template, now + job.approval.timeout)
     elif job.handover is not None and job.handover.elsewhere:
         _start_during_cutover(scheduler, step, job, template, job.handover.elsewhere)
     else:
         _start_or_queue(scheduler, step, job, template, now)
+
+
+def _ask_for_approval(scheduler: SchedulerState, step: Step, job: Job, template: Execution, until: TimeNs) -> None:
+    waiting = len(scheduler.queue.unapproved.get(job.name, ()))
+    if waiting >= job.queue_limit and not template.is_for_past:
+        _skip(scheduler, step, template, Blocker(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
+        return
+    run = replace(template, approval=RunApproval(job.since))
+    run = Blocker(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=until)
+    add_run(scheduler, step, [run])
+    scheduler.observer.on_awaiting_approval(run)
+
+
+def lacks_approval(job: Job, run: Execution) -> bool:
+    """Return whether an execution must not start, because its run was not approved for this definition of the job."""
+    if run.approval is None:
+        return job.approval is not None
+    return not run.approval.at or run.approval.revision != job.since
 
 
 def has_already_succeeded(scheduler: SchedulerState, run: Execution) -> bool:

@@ -23,7 +23,13 @@ from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker,
 from dkronpy.core.planner.results.endings import count_missed, replace_execution
 from dkronpy.core.planner.results.external_runs import mark_unreported
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.decisions import ALREADY_SUCCEEDED, find_blocker, has_already_succeeded, launch_run
+from dkronpy.core.planner.starting.decisions import (
+    ALREADY_SUCCEEDED,
+    find_blocker,
+    has_already_succeeded,
+    lacks_approval,
+    launch_run,
+)
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
@@ -165,6 +171,9 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs, 
     if has_already_succeeded(scheduler, placeholder):
         skip_queued_run(scheduler, step, placeholder, ALREADY_SUCCEEDED, now)
         return True
+    if lacks_approval(job, placeholder):
+        skip_queued_run(scheduler, step, placeholder, Blocker(Reason.JOB_CHANGED), now)
+        return True
     if find_blocker(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
             _kill_in_flight(scheduler, job)
@@ -224,7 +233,7 @@ def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
 
 
 def _end_expired(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """End the runs whose deadline for finding a node, or for a report, has passed."""
+    """End the runs whose deadline for finding a node, for a report or for an answer has passed."""
     deadlines = scheduler.queue.deadlines
     while deadlines and step.has_room(2):
         deadline, name, group = deadlines[0]
@@ -245,6 +254,10 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
         return
     if run.reason == Reason.NO_REPORT:
         _finish_queued_run(scheduler, step, mark_unreported(run, now))
+        return
+    if run.awaits_approval:
+        missed = Blocker(Reason.NO_ANSWER).apply_to(run, ExecutionState.MISSED, finished=now)
+        _finish_queued_run(scheduler, step, missed)
         return
     _, missing = find_nodes(scheduler, job, run)
     if missing is not None and missing.reason is Reason.NO_TARGET:

@@ -45,6 +45,8 @@ def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: in
         nodes = [node for node in required if node in matches.in_session][:1]
     if scheduler.hold.active or scheduler.is_from_trial_restore(record.at):
         blocker = Blocker(Reason.PAUSED)
+    elif any(each is not None and each.approval is not None for each in (job, scheduler.current(job.name))):
+        blocker = Blocker(Reason.CANCELLED, "the job needs approval, for which a trial can't wait: save it and run it")
     elif now - record.at > MAX_START_DELAY_NS:
         blocker = Blocker(Reason.CANCELLED, "no leader could start it in time")
     elif missing := describe_missing_data(template, job, scheduler.env):

@@ -41,8 +41,12 @@ class RunQueue:
         self.changed = True
         """Whether something has changed since the last plan that may let a queued run start."""
         self.deadlines: list[tuple[TimeNs, str, int]] = []
-        """A heap of (deadline, job, group) for runs that wait for a node. It may hold runs that have left the queue."""
+        """A heap of (deadline, job, group) for runs that wait for a node or an answer, or did so earlier."""
         self.to_check: dict[str, None] = {}
+        self.unapproved: dict[str, set[int]] = {}
+        """The ids of each job's runs that wait for approval. They have a deadline, but are not in `by_job`."""
+        self.to_review: dict[str, None] = {}
+        """The jobs that may have changed since their runs began to wait for approval."""
         self._places: dict[str, _Place] = {}
         self._lines: dict[tuple[str, ...], list[_Place]] = {}
         """A sorted line for each combination of concurrency groups. Jobs that need no slot are under `()`."""
@@ -68,6 +72,11 @@ class RunQueue:
             self.set_deadline(job, group, deadline)
         self.check_again(job)
 
+    def add_unapproved(self, job: str, group: int, deadline: TimeNs) -> None:
+        self.unapproved.setdefault(job, set()).add(group)
+        self.to_review[job] = None
+        self.set_deadline(job, group, deadline)
+
     def count_for_past(self, job: str) -> int:
         """Return how many of the job's queued runs belong to a backfill or a rerun. No limit applies to them."""
         return len(self._for_past.get(job, ()))
@@ -76,6 +85,11 @@ class RunQueue:
         heapq.heappush(self.deadlines, (deadline, job, group))
 
     def remove(self, job: str, group: int) -> None:
+        if group in self.unapproved.get(job, ()):
+            self.unapproved[job].remove(group)
+            if not self.unapproved[job]:
+                del self.unapproved[job]
+            return
         groups = self.by_job[job]
         groups.remove(group)
         self._for_past.get(job, set()).discard(group)
@@ -88,6 +102,8 @@ class RunQueue:
 
     def check_again(self, job: str) -> None:
         """Have the next plan check the job's queued runs. Call this when the job or any of its runs has changed."""
+        if job in self.unapproved:
+            self.to_review[job] = None
         if job not in self.by_job:
             return
         self.changed = True

@@ -38,7 +38,9 @@ class RunTable(dict[tuple[str, int], Run]):
     def add_run(self, run: Run, destination: str, dependents: int) -> None:
         self[run.job, run.group] = run
         self._by_job.setdefault(run.job, set()).add(run.group)
-        if (placeholder := run.placeholder) is not None:
+        if (placeholder := run.placeholder) is not None and placeholder.awaits_approval:
+            self._queue.add_unapproved(run.job, run.group, placeholder.not_before)
+        elif placeholder is not None:
             self._queue.add(run.job, run.group, placeholder.not_before, for_past=placeholder.is_for_past)
         elif not run.is_complete:
             self.in_flight.setdefault(run.job, set()).add(run.group)

@@ -386,7 +386,7 @@ class NotificationExplainer:
 def subjects_of(job: str, notification: Notification) -> Iterator[NotificationSubject]:
     """Yield what a notification says about a job's outages."""
     about_job = (one for one in notification.subjects if one.name == job and one.outage.concerns_job)
-    return (one for one in about_job if one.trend is None and one.occasion is not NotificationReason.TAKEN)
+    return (one for one in about_job if one.has_outage and one.occasion is not NotificationReason.TAKEN)
 
 
 def _pick_message(messages: Sequence[_JobMessage]) -> _JobMessage:

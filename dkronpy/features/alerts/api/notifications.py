@@ -26,7 +26,7 @@ from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.storage.catalog.job_names import resolve_job_name
 from dkronpy.util.time_slices import cooperatively
 
-_ReportedProblem = Annotated[OutageKind, one_of(*(problem for problem in OutageKind if problem is not OutageKind.TEST))]
+_ReportedProblem = Annotated[str, one_of(*(kind for kind in OutageKind if kind is not OutageKind.TEST), "approval")]
 _Delivery = Literal["waiting", "held", "sent", "failed"]
 _Limit = Annotated[int, with_default(integer(1, MAX_KEPT_NOTIFICATIONS), 100)]
 
@@ -193,7 +193,7 @@ def _describe_subject(subject: NotificationSubject, occasion: NotificationReason
     outage = subject.outage
     return SubjectSchema(
         name=subject.name,
-        problem=outage.problem,
+        problem=subject.problem,
         since=format_rfc3339(outage.since),
         ended_at=time_or_null(outage.ended),
         count=outage.count,

@@ -39,12 +39,12 @@ class SubjectRefresher:
         if job is not None and _is_about_predecessor(subject, job, None if state is None else state.value.outage):
             return SubjectFacts(subject)
         relapsed = False
-        if state is not None and (newest := state.value.outage) is not None and subject.trend is None:
+        if state is not None and (newest := state.value.outage) is not None and subject.has_outage:
             if not subject.ended:
                 subject = _refresh_job(subject, newest, state.value)
             elif subject.occasion is not NotificationReason.CLOSED:
                 relapsed = newest.is_broken()
-        elif state is not None and subject.trend is None and not subject.ended:
+        elif state is not None and subject.has_outage and not subject.ended:
             subject = _end_if_succeeded(subject, state.value)
         acknowledgement = self._silences.acknowledgement(subject.name)
         acknowledged_by = None if acknowledgement is None else acknowledgement.by

@@ -20,6 +20,7 @@ from dkronpy.core.values.units import DAY, SECOND, DurationNs, parse_duration
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, explain_occasion, write_headline
 from dkronpy.features.alerts.messages.message import MessageLink, MessageSection, to_sentence
+from dkronpy.features.alerts.model.notification import ApprovalRequest
 from dkronpy.util.plain_text import MAX_LINE_CHARS, join_names, pluralize, sanitize_text
 
 LabelAndValue = tuple[str, str]
@@ -27,6 +28,9 @@ LabelAndValue = tuple[str, str]
 
 def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Iterator[MessageSection]:
     subject = job.subject
+    if subject.request is not None:
+        yield _request_section(facts, job, subject.request, title)
+        return
     # A receiver that was notified of the failure only needs to learn that it is over.
     is_known_recovery = subject.ended > 0 and (facts.was_outage_notified(job) or subject.flapping is not None)
     execution = job.failed_executions[0] if job.failed_executions and not is_known_recovery else None
@@ -52,6 +56,18 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
         if job.can_be_acknowledged:
             rows += mute_commands(subject.name)
         yield MessageSection(facts=tuple(rows))
+
+
+def _request_section(facts: MessageFacts, job: SubjectFacts, request: ApprovalRequest, title: str) -> MessageSection:
+    """Say who may answer a run that waits for approval. Its data is only shown to those who sign in."""
+    run = f"{job.subject.name} {job.outage.group}"
+    until = job_time_formatter(job.job, facts.now)(request.until)
+    rows = (("Role", request.role), ("Answer by", until))
+    if page := job_url(facts, job):
+        link = MessageLink("Approve or reject", f"{page}/runs/{job.outage.group}")
+        return MessageSection(title, facts=rows, links=(link,))
+    commands = (("To see it", "approvals"), ("To approve", "approve"), ("To reject", "reject"))
+    return MessageSection(title, facts=(*rows, *((label, f"dkron job {verb} {run}") for label, verb in commands)))
 
 
 # ---- What happened.

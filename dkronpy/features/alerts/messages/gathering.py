@@ -83,7 +83,7 @@ class FactGatherer:
     def _with_mirror_data(self, facts: SubjectFacts) -> SubjectFacts:
         job = facts.job
         outage = facts.outage
-        if job is None or facts.subject.trend is not None:
+        if job is None or not facts.subject.has_outage:
             return facts
         runs = [stored.value for stored in self.mirror.executions.get(job.name, {}).values()]
         is_running = any(run.group == outage.group and not run.state.is_final for run in runs)
@@ -99,7 +99,7 @@ class FactGatherer:
         subject = facts.subject
         name = subject.name
         group = _last_run(facts.outage)
-        if subject.trend is not None or not group:  # a blocked job has no run
+        if not subject.has_outage or not group:  # a blocked job has no run
             return facts
         if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
             recorded = (await self.history.query(ExecutionQuery(job=name, group=group), limit=1000)).executions
@@ -119,7 +119,7 @@ class FactGatherer:
             output = await self._read_output(ran[0])
             shown = last_lines(output) if facts.has_details else ""
             facts = replace(facts, output=shown, error_line=_find_error_line(ran[0], output))
-        if not facts.has_details or facts.subject.trend is not None:
+        if not facts.has_details or not facts.subject.has_outage:
             return facts
         first = facts.outage.group or facts.outage.last or facts.outage.since
         before = ExecutionQuery(job=facts.subject.name, states=frozenset({ExecutionState.SUCCESS}), until=first - 1)

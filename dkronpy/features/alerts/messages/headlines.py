@@ -32,6 +32,7 @@ class JobCondition(Enum):
     LATE = "Late", "was late", "were late"
     UNUSUAL = "Succeeded, but unusual", "had an unusual run", "had an unusual run"
     SLOWER = "Slower each day", "takes longer each day", "take longer each day"
+    UNAPPROVED = "Waiting for approval", "waits for approval", "wait for approval"
     ACKNOWLEDGED = "Acknowledged", "is acknowledged", "are acknowledged"
     RECOVERED = "Work again", "works again", "work again"
     UNBLOCKED = "No longer blocked", "is no longer blocked", "are no longer blocked"
@@ -67,6 +68,8 @@ class Headline(NamedTuple):
 
 def describe_problem(facts: SubjectFacts, now: TimeNs) -> Headline:
     outage = facts.outage
+    if facts.subject.request is not None:
+        return Headline(JobCondition.UNAPPROVED, JobCondition.UNAPPROVED.singular, reason=f"run {outage.group}")
     if outage.blocked_by and outage.ended:
         return Headline(JobCondition.BLOCKED, "was blocked", reason=f"it waited for {outage.blocked_by}")
     if outage.blocked_by:
@@ -187,7 +190,10 @@ def write_headline(facts: MessageFacts, job: SubjectFacts) -> Headline:
         if job.job is None:
             return closed._replace(reason="it was deleted")
         return closed._replace(reason="it was disabled") if job.job.disabled else closed
-    if problem.condition in (JobCondition.UNUSUAL, JobCondition.SLOWER) and subject.flapping is None:
+    if (
+        problem.condition in (JobCondition.UNUSUAL, JobCondition.SLOWER, JobCondition.UNAPPROVED)
+        and subject.flapping is None
+    ):
         return problem
     if subject.ended:
         return _describe_recovery(facts, job, problem)

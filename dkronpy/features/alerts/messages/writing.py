@@ -22,6 +22,7 @@ from dkronpy.features.alerts.messages.faults import fault_section, fault_title, 
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, write_headline
 from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, MessageSection, Tone
 from dkronpy.features.alerts.messages.summaries import summary_sections, summary_title
+from dkronpy.features.alerts.model.notification import ApprovalRequest
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, LONG_OUTAGE_NS
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS
 from dkronpy.util.plain_text import pluralize
@@ -157,6 +158,8 @@ def build_payload(id: str, facts: MessageFacts, alert: AlertMessage) -> dict[str
 def _event_name(facts: MessageFacts) -> str:
     if facts.subjects[0].subject.outage.problem is OutageKind.TEST:
         return "test"
+    if all(job.subject.request for job in facts.subjects):
+        return "approval"
     if all(job.subject.ended for job in facts.subjects):
         return "recovery"
     return "reminder" if facts.notification.reminder else "failure"
@@ -175,7 +178,7 @@ def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
         "occasion": facts.occasion(job),
         "by": subject.by,
         "urgent": subject.urgent,
-        "problem": outage.problem,
+        "problem": subject.problem,
         "reason": describe_problem(replace(job, error_line=""), facts.now).reason,
         "error_line": job.error_line,
         "cause": outage.cause,
@@ -185,6 +188,7 @@ def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
         "count": outage.count,
         "flapping": None if subject.flapping is None else _flapping_json(subject.flapping),
         "trend": None if subject.trend is None else _trend_json(subject.trend),
+        "approval": subject.request and _request_json(subject.request, outage.group),
         "blocked": [*job.blocked_jobs],
         "blocked_by": outage.blocked_by,
         "instead_of": subject.instead_of,
@@ -208,6 +212,10 @@ def _flapping_json(flapping: Flapping) -> dict[str, Any]:
 def _trend_json(trend: DurationTrend) -> dict[str, Any]:
     since = format_rfc3339(trend.since)
     return {"since": since, "first_seconds": trend.first / SECOND, "last_seconds": trend.last / SECOND}
+
+
+def _request_json(request: ApprovalRequest, run: int) -> dict[str, Any]:
+    return {"run_id": str(run), "role": request.role, "expires_at": format_rfc3339(request.until)}
 
 
 def _execution_json(execution: Execution) -> dict[str, Any]:

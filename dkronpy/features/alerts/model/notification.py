@@ -15,6 +15,13 @@ URGENT_ALARMS: Final = ("fires", "scheduling")
 """These alarms are urgent because they can affect every job."""
 
 
+class ApprovalRequest(msgspec.Struct, frozen=True, gc=False):
+    """Who may approve a waiting run, and until when."""
+
+    role: str
+    until: TimeNs
+
+
 class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The entry for one job or one cluster alarm in a notification. `name` is the name of the job or alarm."""
 
@@ -41,6 +48,18 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
     """The reason why the channel `instead_of` could not be notified."""
     opened_as: str = ""
     """The name of the job's incident, if a rename has made it differ from the job's name."""
+    request: ApprovalRequest | None = None
+    """Set if the run `outage.group` waits for approval. The rest of `outage` is then only a placeholder."""
+
+    @property
+    def has_outage(self) -> bool:
+        """Whether `outage` is more than a placeholder."""
+        return self.trend is None and self.request is None
+
+    @property
+    def problem(self) -> str:
+        """The name of the problem, as programs get it."""
+        return self.outage.problem if self.request is None else "approval"
 
     @property
     def ended(self) -> TimeNs:
@@ -62,9 +81,9 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
         return f"{'fault' if self.outage.problem is OutageKind.FAULT else 'job'} {self.opened_as or self.name}"
 
     @property
-    def topic(self) -> tuple[str, bool]:
+    def topic(self) -> tuple[str, int]:
         """A newer subject replaces an older subject with the same topic."""
-        return self.key, self.trend is not None
+        return self.key, self.outage.group if self.request else self.trend is not None
 
 
 class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -16,6 +16,7 @@ from dkronpy.core.planner.starting.decisions import find_blocker
 from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import outages
+from dkronpy.features.alerts.routing.approvals import announce_request
 from dkronpy.features.alerts.routing.batch import plan_notifications
 from dkronpy.features.alerts.routing.overdue import record_overdue_runs
 from dkronpy.features.alerts.state.alerts import AlertState
@@ -24,6 +25,12 @@ from dkronpy.features.alerts.state.alerts import AlertState
 class AlertObserver(PlanObserver):
     def __init__(self, alerts: AlertState) -> None:
         self.alerts = alerts
+        for name, groups in alerts.scheduler.queue.unapproved.items():
+            for group in sorted(groups):
+                announce_request(alerts, alerts.scheduler.runs.placeholder(name, group))
+
+    def on_awaiting_approval(self, run: Execution) -> None:
+        announce_request(self.alerts, run)
 
     def on_adopted(self, state: JobState, name: str, job: Job | None) -> JobState:
         scheduler = self.alerts.scheduler

@@ -123,7 +123,7 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
     if execution.is_for_past:
         return None  # like the backfill or the rerun that it follows, it waits for its turn
-    late = now - execution.fire
+    late = now - execution.due
     may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED_EXTRA_GRACE_NS
     if late <= job.grace or (may_queue and not alerts.scheduler.is_urgent(job)):
         return None

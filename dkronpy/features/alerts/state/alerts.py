@@ -33,7 +33,8 @@ class AlertState:
         self.scheduler = scheduler
         self.outbox = outbox
         # The cursor stores the id of the last notification batch. A leader of a release without notifications drops it.
-        notified = scheduler.cursor.notified or max((one.made for one in outbox.notifications.values()), default=0)
+        batched = (one.made for one in outbox.notifications.values() if not all(each.request for each in one.subjects))
+        notified = scheduler.cursor.notified or max(batched, default=0)
         self.pending = PendingAlerts(alarms, silences, notified=notified, after=after)
         self.next_overdue_check: TimeNs = 0
         self.unchecked_jobs = deque[str]()

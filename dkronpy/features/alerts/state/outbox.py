@@ -112,7 +112,7 @@ class Outbox:
         newest: dict[str, LastMessages] = {}
         for notification in sorted(self.notifications.values(), key=lambda one: (not one.ended, one.ended)):
             for subject in notification.subjects:
-                if subject.outage.concerns_job and subject.trend is None:
+                if subject.outage.concerns_job and subject.has_outage:
                     newest.setdefault(subject.name, {})[notification.receiver] = notification, subject
         return newest
 
@@ -120,6 +120,11 @@ class Outbox:
         """Return whether a message about the job or alarm `key` waits because it was not urgent."""
         waiting = _waiting(self._index.about(receiver, [key]), now)
         return any(one.key == key and not one.urgent for _, old in waiting for one in old.subjects)
+
+    def has_topic(self, receiver: RecipientKey, subject: NotificationSubject) -> bool:
+        """Return whether the receiver has a notification with the subject's topic, sent or not."""
+        found = self._index.about(receiver, [subject.key])
+        return any(one.topic == subject.topic for _, old in found for one in old.subjects)
 
     def _put(self, id: str, notification: Notification | None) -> None:
         self._index.update(id, self.notifications.get(id), notification)
@@ -173,7 +178,7 @@ class Outbox:
             waiting = self._find_joinable(receiver, team, owners, time, now) if time else None
             self._add_subjects(*(waiting or ("", blank)), group)
 
-    def _withdraw(self, id: str, outdated: Container[tuple[str, bool]]) -> None:
+    def _withdraw(self, id: str, outdated: Container[tuple[str, int]]) -> None:
         """Remove outdated subjects from a notification, and delete the notification if nothing remains."""
         notification = self.notifications[id]
         remaining = tuple(subject for subject in notification.subjects if subject.topic not in outdated)
@@ -309,12 +314,12 @@ class Outbox:
 
     def _news_for(self, channel: str, subjects: list[NotificationSubject], since: TimeNs) -> list[NotificationSubject]:
         """Return the subjects that suit a channel, except any that it has received since `since` or is about to."""
-        known: dict[tuple[str, bool], int] = {}
+        known: dict[tuple[str, int], int] = {}
         for _, other in self._index.about((channel, ""), (subject.key for subject in subjects)):
             for subject in () if 0 < other.ended < since else other.subjects:
                 known[subject.topic] = max(known.get(subject.topic, 0), subject.outage.due)
         if self.channels[channel].keeps_incidents:
-            subjects = [subject for subject in subjects if not subject.ended and subject.trend is None]
+            subjects = [subject for subject in subjects if not subject.ended and subject.has_outage]
         return [subject for subject in subjects if known.get(subject.topic, 0) < subject.outage.due]
 
     def _count_unlisted(self, channel: str, failed: Notification) -> None:

@@ -188,6 +188,8 @@ class PendingAlerts:
 
     def find_silence(self, subject: NotificationSubject, channel: str, now: TimeNs) -> Silence | None:
         """Return a silence that suppresses messages about a job or alarm now, preferably an acknowledgement."""
+        if subject.request is not None:  # it is no failure, and its run would wait in vain
+            return None
         if subject.outage.concerns_job:
             job = subject.name
             nodes = subject.outage.where

@@ -6,6 +6,7 @@ import { isOpen } from '../parts/state.js';
 
 const WAITED = {
   overlap: 'waited for an earlier run to end', group_full: 'waited for a place in its group', no_target: 'waited for a node', no_report: 'waited for its report',
+  approval: 'waited for approval',
 };
 const SECOND = 1000;
 

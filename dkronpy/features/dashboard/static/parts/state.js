@@ -24,11 +24,11 @@ export const toneOf = (state) => STATES[state]?.tone ?? 'quiet';
 export const wordOf = (state) => STATES[state]?.word ?? state;
 
 /** A fire that is skipped for one of these reasons should have run, so it counts as missed. */
-const MISSED_REASONS = ['no_target', 'too_many_targets', 'outside_window', 'not_wanted', 'no_report', 'missing_data'];
+const MISSED_REASONS = ['no_target', 'too_many_targets', 'outside_window', 'not_wanted', 'no_report', 'missing_data', 'no_answer', 'job_changed'];
 
 /** A shadow, or one of its fires. */
 const SHADOW = { word: 'Shadow', tone: 'quiet', icon: 'shadow' };
-const SKIPS = { ...Object.fromEntries(MISSED_REASONS.map((reason) => [reason, STATES.missed])), shadow: SHADOW };
+const SKIPS = { ...Object.fromEntries(MISSED_REASONS.map((reason) => [reason, STATES.missed])), shadow: SHADOW, rejected: { word: 'Rejected', tone: 'quiet', icon: 'stop' } };
 
 /** The results of checks. */
 const CHECKS = {
@@ -94,6 +94,8 @@ const REASONS = {
   no_report: 'it runs elsewhere, and no report came in time',
   shadow: 'the job was a shadow',
   missing_data: 'it lacked data from its parents',
+  no_answer: 'nobody approved or rejected it in time',
+  job_changed: 'the job was edited, and the run had no approval for that',
 };
 /** What a run is waiting for. */
 const WAITING = {
@@ -101,6 +103,7 @@ const WAITING = {
   group_full: 'for its concurrency groups',
   no_target: 'for a node with the job’s tags',
   no_report: 'for its report',
+  approval: 'for approval',
   paused: 'for the end of the pause',
 };
 
@@ -122,6 +125,7 @@ const PROBLEMS = {
   missed: { word: 'Didn’t run', tone: 'bad', icon: 'alert' },
   late: { word: 'Late', tone: 'warn', icon: 'clock' },
   long: { word: 'Runs too long', tone: 'warn', icon: 'clock' },
+  approval: { word: 'Needs approval', tone: 'warn', icon: 'clock' },
   unusual: { word: 'Unusual', tone: 'warn', icon: 'question' },
 };
 

@@ -18,6 +18,7 @@ const MOST = 1000;
 
 const ACTIONS = {
   created: 'Created', changed: 'Changed', enabled: 'Enabled', disabled: 'Disabled', deleted: 'Deleted', restored: 'Restored', ran: 'Started', ended: 'Ended',
+  approved: 'Approved', rejected: 'Rejected',
   renamed: 'Renamed', cleared: 'Cleared history', paused: 'Paused', resumed: 'Resumed', drained: 'Drained', undrained: 'Undrained', used: 'Used', tested: 'Tested', acknowledged: 'Acknowledged', read: 'Looked up', reported: 'Reported',
   imported: 'Imported', left: 'Removed', drilled: 'Drilled', 'signed-in': 'Signed in', 'signed-out': 'Signed out', refused: 'Refused',
 };

@@ -13,7 +13,7 @@ const FLAG = { on: true, off: false };
 /**
  * `form`: from `useForm`; `field`: as in fields.js, with its `path` from the definition's root; `also`: more
  * errors; `shown`: another value than the draft's; `write(value)`: replaces the default change handler;
- * `unseen`: only screen readers get the label.
+ * `unseen`: only screen readers get the label; `switches`: the path of the object that is null while the field is empty.
  */
 export function Field({ form, field }) {
   const id = field.id ?? fieldId(field.path);
@@ -23,7 +23,7 @@ export function Field({ form, field }) {
   const joined = FORMATS[field.kind]?.doubt?.(value);
   const doubts = joined ? [`“${joined}” counts as one. If you mean several, give each its own line`] : [];
   const warning = fault ? '' : [...doubts, ...form.warnings?.(field.path, COMPOSED.has(field.kind)) ?? []].join('; ');
-  const onValue = field.write ?? ((changed) => form.change(field.path, changed));
+  const onValue = field.write ?? ((changed) => (field.switches && !changed ? form.change(field.switches, null) : form.change(field.path, changed)));
   const shared = {
     id, 'data-path': field.path, disabled: form.editing && field.onlyNew, 'aria-invalid': fault ? 'true' : undefined,
     'aria-describedby': `${field.help ? `${id}-help` : ''} ${fault ? `${id}-fault` : ''} ${warning ? `${id}-warning` : ''}`.trim() || undefined,

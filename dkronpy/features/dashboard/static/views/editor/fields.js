@@ -85,6 +85,13 @@ export const SECTIONS = [
       { path: 'catchup.policy', label: 'Late runs to start', kind: 'choice', choices: { all: 'all', latest: 'only the latest', none: 'none' } },
     ],
   },
+  {
+    title: 'Approval', hint: 'runs start without one', when: hereOrWith('approval'),
+    fields: [
+      { path: 'approval.role', label: 'Role that approves each run', kind: 'text', switches: 'approval', help: 'Leave it empty to let runs start without approval.' },
+      { path: 'approval.timeout', label: 'Wait for an answer', kind: 'text', when: (draft) => Boolean(draft.approval), help: 'How long a run waits, such as 4h. By default, one day.' },
+    ],
+  },
   { title: 'Notifications', hint: 'as the channels’ rules say', part: 'notify', paths: ['notify', 'grace', 'expected'] },
 ];
 

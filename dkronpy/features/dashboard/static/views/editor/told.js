@@ -47,6 +47,7 @@ const WORDS = {
   'executor_config.timeout': (length) => `ends after ${length}`,
   parameters: (list) => names(list.map((one) => one?.name)),
   tags: targetWords,
+  'approval.role': (role) => `approved by ${role}`,
   same_node: () => 'on its parent’s node',
   wait_for_target: (length) => `waits up to ${length} for a node`,
   concurrency: (choice) => `if one is still running, ${OVERLAP.choices[choice || OVERLAP.ifEmpty] ?? choice}`,

@@ -32,6 +32,7 @@ export function ExecutionDetails({ run, job, changes, zone }) {
     ['Started', TRIGGERS[run.trigger] ?? run.trigger],
     ['Requested', run.triggered_by && `by ${personOf(run.triggered_by)}${run.triggered_at ? `, ${show(run.triggered_at, 'full', zone)}` : ''}`],
     ['Reason', run.trigger_description],
+    [run.reason === 'rejected' ? 'Rejected' : 'Approved', run.answer && html`by <bdi>${personOf(run.answer.by)}</bdi>, ${show(run.answer.at, 'full', zone)}${run.answer.comment && html`: <bdi>${run.answer.comment}</bdi>`}`],
     ['Parents', run.parents?.length ? run.parents.map((parent) => html`<a key=${parent.job} href=${href(['jobs', parent.job, 'runs', parent.run_id])}>${parent.job}</a> `) : ''],
     ['Due', run.fire_time && html`${show(run.fire_time, 'full', zone)} <${Why} job=${name} at=${run.fire_time} zone=${zone} />`],
     [run.rerun_of ? 'Repeats' : 'For', run.rerun_of ? html`<a href=${href(['jobs', name, 'runs', run.rerun_of])}>the run for ${show(run.scheduled_time, 'full', zone)}</a>`

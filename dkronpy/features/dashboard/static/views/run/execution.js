@@ -21,6 +21,7 @@ import { RunNotifications } from './notifications.js';
 import { useChanges } from './past.js';
 
 const ChainNote = lazy(() => import('../chain/note.js'), 'ChainNote');
+const ApprovalCard = lazy(() => import('./approval.js'), 'ApprovalCard');
 
 const SHOWN = 100;
 const EVERY = 1000; // ms between two requests while executions end
@@ -69,6 +70,7 @@ export function Execution({ job: name, run: runId, id }) {
     ${job && (run.parents.length > 0 || job.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
     <div class="run-page">
+      ${run.state === 'queued' && run.reason === 'approval' && !run.answer && html`<${ApprovalCard} key=${runId} run=${run} zone=${zone} onAnswered=${reload} />`}
       ${run.attempt > 0 && (allows('output') ? html`<${OutputPanel} key=${run.id} path=${jobPath(name, 'executions', run.id)} run=${run} onEnd=${(record) => record && update(record)} />`
         : html`<${Card} title="Output"><p class="muted">${NO_OUTPUT}</p><//>`)}
       ${job && html`<${Beside} run=${run} job=${job} earlier=${earlier} changes=${changes} />`}

@@ -1,0 +1,29 @@
+"""Tells a job's channels that one of its runs waits for approval."""
+
+from dkronpy.core.model.outage import Outage, OutageKind
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.features.alerts.model.notification import ApprovalRequest, NotificationSubject
+from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.recipients import receiver_of
+
+
+def announce_request(alerts: AlertState, run: Execution) -> None:
+    """Notify the receivers that have no notification about this run yet. A new leader repeats this for each waiting
+    run, so none is lost. Paging services are left out, because nothing is broken."""
+    scheduler = alerts.scheduler
+    outbox = alerts.outbox
+    job = scheduler.current(run.job)
+    if job is None or job.approval is None:
+        return
+    subject = NotificationSubject(
+        job.name,
+        Outage(OutageKind.UNUSUAL, run.decided, scheduler.now, run.group, run.group, detail="it waits for approval"),
+        urgent=scheduler.is_urgent(job),
+        owner=job.owner,
+        team=alerts.team_of(job.name, job),
+        request=ApprovalRequest(job.approval.role, run.not_before),
+    )
+    for channel in outbox.channel_index.recipients(job):
+        receiver = receiver_of(job, channel)
+        if not (outbox.channel(channel).keeps_incidents or outbox.has_topic(receiver, subject)):
+            outbox.add(receiver, subject.team, [subject], scheduler.now)

@@ -1,0 +1,187 @@
+"""The routes that list the runs which wait for approval, and approve or reject one."""
+
+import asyncio
+from dataclasses import dataclass
+from typing import Annotated, Final
+
+import msgspec
+from aiohttp.web import Request
+from pydantic import Field
+
+from dkronpy.api.base.access import FORBIDDEN_HEADERS, RUN_PATH, author_of, caller
+from dkronpy.api.base.parameters import InBody, JobName
+from dkronpy.api.base.query import OptionalText
+from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, respond, respond_counted
+from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.schemas import RunId, Timestamp
+from dkronpy.api.runs.routes import RunInPath, parse_run_id
+from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS
+from dkronpy.core.model.auth.roles import Access, Permission
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.records import Answer
+from dkronpy.core.model.runs.execution import Execution, ParentRun, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.explanation import explain_reason
+from dkronpy.core.values.document import Document
+from dkronpy.core.values.fields import Text
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.features.approvals.store import ANSWERS, AnswerWriter
+
+ANSWER_TIMEOUT_SECONDS: Final = 5.0
+"""If the leader takes longer to apply an answer, the response is 202."""
+
+
+class AnswerSpec(Document, frozen=True, gc=False, omit_defaults=True):
+    """The answer to a run that waits for approval."""
+
+    comment: Annotated[Text, Field(max_length=MAX_DETAIL_CHARS)] = ""
+    """Why you approve or reject it, for the run's record and the audit log."""
+
+
+_AnswerBody = Annotated[AnswerSpec, InBody()]
+
+
+class ApprovalParentSchema(msgspec.Struct, frozen=True):
+    """What a parent's run hands on to a run that waits for approval."""
+
+    job: str
+    run_id: RunId
+    status: str
+    parameters: dict[str, str] | None
+    """Null if you may not see the parent's output."""
+    return_data: dict[str, msgspec.Raw] | None
+    """The data of each node that has returned any. Null if you may not see the parent's output."""
+
+
+class ApprovalSchema(msgspec.Struct, frozen=True):
+    """A run that waits for approval, and what it would run with."""
+
+    job_name: str
+    run_id: RunId
+    role: str
+    """Its holders may answer, and so may administrators."""
+    may_answer: bool
+    """Whether you may."""
+    scheduled_time: Timestamp
+    expires_at: Timestamp
+    """When the run is missed if nobody has answered."""
+    trigger: Trigger
+    triggered_by: str
+    trigger_description: str
+    env: dict[str, str]
+    """Its parameters, and the variables of its trigger or schedule."""
+    parents: list[ApprovalParentSchema]
+
+
+@dataclass(eq=False, repr=False)
+class ApprovalRoutes(ContextResource, tag="jobs"):
+    _writer: AnswerWriter
+
+    @route("GET /v1/approvals", Permission.VIEW)
+    async def approvals(self, request: Request, job: OptionalText) -> CountedList[ApprovalSchema]:
+        """The runs that wait for approval, the oldest first.
+
+        job: Only of this job."""
+        runs = (run for run in self._visibility_of(request).in_flight() if job in (None, run.job))
+        waiting = [(found, run) for run in runs if (found := self._job_if_open(run))]
+        waiting.sort(key=lambda pair: pair[1].decided)
+        return await respond_counted(request, waiting, lambda pair: self._describe(request, *pair), total=len(waiting))
+
+    @route(f"GET {RUN_PATH}/approval", Permission.VIEW, errors=[409])
+    async def approval(self, request: Request, name: JobName, id: RunInPath) -> ApprovalSchema:
+        """A run that waits for approval, with its parameters and its parents' data.
+
+        409: The run doesn't wait for approval."""
+        return self._describe(request, *await self._require_open(name, parse_run_id(id)))
+
+    @route(f"POST {RUN_PATH}/approve", Permission.VIEW, errors=[409, 503, 507])
+    async def approve(
+        self, request: Request, name: JobName, id: RunInPath, spec: _AnswerBody
+    ) -> JsonResponse[ApprovalSchema]:
+        """Let a run start that waits for approval. You need the role in the job's `approval`, or be an administrator.
+
+        200: What you have approved.
+        202: Your answer is stored, but no leader has applied it yet.
+        409: The run doesn't wait for approval."""
+        return await self._answer(request, name, parse_run_id(id), spec.comment, approves=True)
+
+    @route(f"POST {RUN_PATH}/reject", Permission.VIEW, errors=[409, 503, 507])
+    async def reject(
+        self, request: Request, name: JobName, id: RunInPath, spec: _AnswerBody
+    ) -> JsonResponse[ApprovalSchema]:
+        """Skip a run that waits for approval. You need the role in the job's `approval`, or be an administrator.
+
+        200: What you have rejected.
+        202: Your answer is stored, but no leader has applied it yet.
+        409: The run doesn't wait for approval."""
+        return await self._answer(request, name, parse_run_id(id), spec.comment, approves=False)
+
+    async def _answer(
+        self, request: Request, name: str, group: int, comment: str, *, approves: bool
+    ) -> JsonResponse[ApprovalSchema]:
+        mirror = self._mirror
+        while True:
+            job, run = await self._require_open(name, group)
+            body = self._describe(request, job, run)
+            if not body.may_answer:
+                problem = f"you need the role {body.role!r} for job {name!r}: GET /v1/whoami lists your roles"
+                raise HttpError(403, problem, headers=FORBIDDEN_HEADERS)
+            answer = Answer(approves, job.since, self._now(), author_of(request), comment)
+            if await self._writer.put(mirror.jobs[name], group, mirror.run_records[name, group], answer):
+                break
+        try:
+            async with asyncio.timeout(ANSWER_TIMEOUT_SECONDS):
+                await mirror.wait_until_absent(ANSWERS, (name, group))
+        except TimeoutError:
+            return respond(request, body, status=202)
+        for result in await self._executions.of_run(name, group):
+            if result.approval is not None and not result.approval.at:
+                raise HttpError(409, f"your answer came too late, because {explain_reason(result)}")
+        return respond(request, body)
+
+    async def _require_open(self, name: str, group: int) -> tuple[Job, Execution]:
+        """Return a run that can be answered now, and its job. Raises HttpError 404 or 409."""
+        self._context.require_job(name)
+        await self._catalog.requests.wait_for_run(name, group)
+        stored = self._mirror.executions.get(name, {}).get((name, group, 0, ""))
+        if stored is not None and (job := self._job_if_open(stored.value)):
+            return job, stored.value
+        fix = "it has been answered, has ended or is not due yet; dkron job approvals lists those that wait"
+        raise HttpError(409, f"run {group} of job {name!r} doesn't wait for approval: {fix}")
+
+    def _job_if_open(self, run: Execution) -> Job | None:
+        """Return the run's job if the run can be answered. The leader may have yet to end a run that can't."""
+        job = self._mirror.definitions.get(run.job)
+        if job is None or run.approval is None or not run.awaits_approval or run.approval.revision != job.since:
+            return None
+        is_answered = self._mirror.get(ANSWERS, (run.job, run.group)) is not None
+        return None if is_answered or run.not_before <= self._now() else job
+
+    def _describe(self, request: Request, job: Job, run: Execution) -> ApprovalSchema:
+        assert job.approval is not None, "the run waits for this revision"
+        origin = run.origin or TriggerOrigin()
+        hidden = self._visibility_of(request).with_hidden_output(parent.job for parent in origin.parents)
+        return ApprovalSchema(
+            job_name=job.name,
+            run_id=str(run.group),
+            role=job.approval.role,
+            may_answer=_may_answer(caller(request).access, job, job.approval.role),
+            scheduled_time=format_rfc3339(run.scheduled_time),
+            expires_at=format_rfc3339(run.not_before),
+            trigger=run.trigger,
+            triggered_by=origin.by,
+            trigger_description=origin.description,
+            env=run.env,
+            parents=[_describe_parent(parent, is_hidden=parent.job in hidden) for parent in origin.parents],
+        )
+
+
+def _may_answer(access: Access, job: Job, role: str) -> bool:
+    has_role = any(each.name == role and each.covers(job.name, job) for each in access.roles)
+    return has_role or access.allows(Permission.ADMIN)
+
+
+def _describe_parent(run: ParentRun, *, is_hidden: bool) -> ApprovalParentSchema:
+    if is_hidden:
+        return ApprovalParentSchema(run.job, str(run.group), run.status, None, None)
+    data = {node: msgspec.Raw(text) for node, text in run.return_data.items()}
+    return ApprovalParentSchema(run.job, str(run.group), run.status, run.parameters, data)

@@ -1,0 +1,75 @@
+"""Implements `dkron job approvals`, `dkron job approve` and `dkron job reject`."""
+
+import json
+from argparse import Namespace
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.base.context import CommandContext
+from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs
+from dkronpy.cli.base.parser import CommandParser
+from dkronpy.cli.base.terminal import format_relative, format_time
+
+if TYPE_CHECKING:
+    from dkronpy.client import Approval
+
+
+def add_commands_to(group: CommandParser) -> None:
+    listing = group.add_command("approvals", show_approvals, "list the runs that wait for approval, or show one")
+    listing.examples = ["dkron job approvals", "dkron job approvals payout 1795246200000000000"]
+    listing.add_argument("name", metavar="JOB", nargs="?", default="")
+    listing.add_argument("id", metavar="RUN", nargs="?", help="show this run's parameters and its parents' data")
+    for name, run, summary in (
+        ("approve", approve_run, "let a run start that waits for approval"),
+        ("reject", reject_run, "skip a run that waits for approval"),
+    ):
+        command = group.add_command(name, run, summary)
+        command.examples = [f"dkron job {name} payout 1795246200000000000 --comment 'compared with the ledger'"]
+        command.add_argument("name", metavar="JOB")
+        command.add_argument("id", metavar="RUN", help="the id that `dkron job approvals` shows")
+        command.add_argument("--comment", metavar="TEXT", default="", help="why, for the run and the audit log")
+
+
+def show_approvals(context: CommandContext, arguments: Namespace) -> None:
+    if arguments.id is not None:
+        approval = context.client.approval(arguments.name, arguments.id)
+        context.output.print_details(approval, *_describe(approval))
+        return
+    listing = Listing(
+        Column("JOB", "job_name", keep_whole=True),
+        Column("RUN", "run_id", keep_whole=True),
+        Column("FOR", lambda row: format_time(row["scheduled_time"])),
+        Column("ROLE", "role", drop_rank=1),
+        Column("EXPIRES", lambda row: format_relative(row["expires_at"], context.now), drop_rank=2),
+        Column("PARAMETERS", lambda row: format_pairs(row["env"]), drop_rank=3),
+        keys="job_name run_id scheduled_time role expires_at env",
+    )
+    context.output.print_rows(context.client.approvals(arguments.name), listing, "No run waits for approval.")
+
+
+def _describe(approval: Approval) -> Iterator[Detail]:
+    yield Detail("Job", approval["job_name"])
+    yield Detail("Run", approval["run_id"])
+    yield Detail("For", format_time(approval["scheduled_time"]))
+    yield Detail("Requested by", approval["triggered_by"])
+    yield Detail("Description", approval["trigger_description"])
+    yield Detail("Role", approval["role"])
+    yield Detail("Expires", format_time(approval["expires_at"]))
+    yield Detail("Parameters", format_pairs(approval["env"]))
+    for parent in approval["parents"]:
+        lines = [f"{parent['job']}, run {parent['run_id']}: {parent['status']}", format_pairs(parent["parameters"])]
+        if (returned := parent["return_data"]) is None:
+            lines.append("your roles don't show its data")
+        else:
+            lines += (f"{node} returned {json.dumps(data, ensure_ascii=False)}" for node, data in returned.items())
+        yield Detail("Parent", "\n".join(filter(None, lines)))
+
+
+def approve_run(context: CommandContext, arguments: Namespace) -> None:
+    approval = context.client.approve(arguments.name, arguments.id, comment=arguments.comment)
+    context.output.print_result(approval, f"Approved run {arguments.id} of job {arguments.name}.")
+
+
+def reject_run(context: CommandContext, arguments: Namespace) -> None:
+    approval = context.client.reject(arguments.name, arguments.id, comment=arguments.comment)
+    context.output.print_result(approval, f"Rejected run {arguments.id} of job {arguments.name}.")
