@@ -318,7 +318,7 @@ class AsyncClient:
 
     async def approvals(self, job: str = "") -> list[shapes.Approval]:
         """Return the runs of one job, or of all jobs, that wait for approval. The oldest is first."""
-        return await self._request("GET", "/v1/approvals", query={"job": job or None})
+        return await self._request("GET", "/v1/approvals", query={"job": job} if job else None)
 
     async def approval(self, job: str, run: int | str) -> shapes.Approval:
         """Return a run that waits for approval. Raises `Conflict` if it doesn't."""

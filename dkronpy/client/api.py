@@ -322,7 +322,7 @@ class Client:
 
     def approvals(self, job: str = "") -> list[shapes.Approval]:
         """Return the runs of one job, or of all jobs, that wait for approval. The oldest is first."""
-        return self._request("GET", "/v1/approvals", query={"job": job or None})
+        return self._request("GET", "/v1/approvals", query={"job": job} if job else None)
 
     def approval(self, job: str, run: int | str) -> shapes.Approval:
         """Return a run that waits for approval. Raises `Conflict` if it doesn't."""

@@ -33,6 +33,8 @@ OF_STANDBYS = {"promote", "followOther", "exchange"}
 """Operations whose acts `test_standby.py` checks."""
 OF_MESSAGES = {"useTakeLink"}
 """Operations whose acts `test_ack_page.py` checks."""
+OF_APPROVALS = {"approve", "reject"}
+"""Operations whose acts `test_approvals.py` checks."""
 WITHOUT_ACT = {
     "previewCalendar": "changes nothing",
     "previewCrontab": "changes nothing",
@@ -141,7 +143,7 @@ def test_every_route_that_writes_is_tried() -> None:
         for method, operation in item.items()
         if method in ("post", "put", "patch", "delete")
     }
-    elsewhere = OF_SESSIONS | OF_DRILLS | OF_STANDBYS | OF_MESSAGES | OF_JOIN_TOKENS
+    elsewhere = OF_SESSIONS | OF_DRILLS | OF_STANDBYS | OF_MESSAGES | OF_JOIN_TOKENS | OF_APPROVALS
     assert writing | SECRETS_HANDED_OUT == {step[0] for step in STEPS} | WITHOUT_ACT.keys() | elsewhere
 
 

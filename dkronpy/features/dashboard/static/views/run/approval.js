@@ -9,17 +9,22 @@ import { Card, Facts, Failure } from '../../parts/page.js';
 
 const MAX_COMMENT = 200;
 
+/** @param {Record<string, string> | null} values */
 const pairsOf = (values) => Object.keys(values ?? {}).length > 0 && html`<pre>${Object.entries(values).map(([name, value]) => `${name}=${value}`).join('\n')}</pre>`;
 
+/** @param {{ run: { job_name: string, run_id: string }, zone: string, onAnswered: () => void }} props */
 export function ApprovalCard({ run, zone, onAnswered }) {
   const path = jobPath(run.job_name, 'runs', run.run_id);
-  const { data: request, error } = useLoad((signal) => get(`${path}/approval`, {}, { signal }), [path]);
+  const { data: request, error } = useLoad((/** @type {AbortSignal} */ signal) => get(`${path}/approval`, {}, { signal }), [path]);
   const [comment, setComment] = useState('');
   if (!request) return error ? html`<${Failure} error=${error} />` : null;
+  /** @type {(verb: string, done: string) => Promise<void>} */
   const answer = async (verb, done) => {
     await attempt(() => post(`${path}/${verb}`, { comment }), done);
     onAnswered();
   };
+  /** @param {{ target: HTMLInputElement }} event */
+  const type = (event) => setComment(event.target.value);
   return html`<${Card} title="This run needs approval"><div class="stack">
     <${Facts} facts=${[
       ['Role', request.role],
@@ -29,7 +34,7 @@ export function ApprovalCard({ run, zone, onAnswered }) {
     ]} />
     ${request.may_answer ? html`
       <div class="field"><label for="approval-comment">Why</label>
-        <input id="approval-comment" class="input" type="text" autocomplete="off" maxlength=${MAX_COMMENT} value=${comment} onInput=${(event) => setComment(event.target.value)} /></div>
+        <input id="approval-comment" class="input" type="text" autocomplete="off" maxlength=${MAX_COMMENT} value=${comment} onInput=${type} /></div>
       <div class="row">
         <button type="button" class="button primary" onClick=${() => answer('approve', 'The run was approved.')}>Approve</button>
         <button type="button" class="button danger" onClick=${() => answer('reject', 'The run was rejected.')}>Reject</button>
@@ -37,6 +42,7 @@ export function ApprovalCard({ run, zone, onAnswered }) {
   </div><//>`;
 }
 
+/** @param {{ job: string, run_id: string, status: string, parameters: Record<string, string> | null, return_data: object | null }} parent */
 function parentFacts({ job, run_id: runId, status, parameters, return_data: returned }) {
   return [
     ['Parent', html`<a href=${href(['jobs', job, 'runs', runId])}>${job}</a> <span class="muted">${status.replace('_', ' ')}</span>`],
