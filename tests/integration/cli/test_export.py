@@ -54,12 +54,13 @@ EVERYTHING = """
   wait_for_target: 1m
   retention: {count: none, failed_count: 3, size: 1500000}
   notify: {to: ops, on: [], after: 3, escalate: {to: boss}}
+  approval: {role: finance, timeout: 4h}
   grace: 0s
   expected: 1h
   parameters: [{name: P, default: ""}, {name: Q, type: number, default: 1.10, choices: [1.10, 2]}]
   notes: "# Title\\n\\n---\\n"
   intended: [no_node]
-- {name: child, parent_job: full, script: date, notify: [], concurrency: ""}
+- {name: child, parent_job: full, same_node: true, script: date, notify: [], concurrency: ""}
 - {name: last, depends_on: [child, {job: full, on: failure}], script: date}
 """
 OPTIONS: dict[str, Any] = {

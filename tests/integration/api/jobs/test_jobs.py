@@ -50,6 +50,8 @@ async def test_create_a_job_with_curl(api: TestClient) -> None:
         "dependent_jobs": None,
         "parent_job": "",
         "depends_on": None,
+        "approval": None,
+        "same_node": False,
         "processors": {},
         "status": "",
         "check": "",

@@ -58,6 +58,8 @@ OTHER_VALUES = {
     "hash": "dsari",
     "hash_id": "other",
     "every_node": False,
+    "same_node": True,
+    "approval": {"role": "finance", "timeout": "7m"},
     "catchup.window": "7m",
     "catchup.policy": "latest",
     "queue_limit": 7,

@@ -94,6 +94,8 @@ const REASONS = {
   no_report: 'it runs elsewhere, and no report came in time',
   shadow: 'the job was a shadow',
   missing_data: 'it lacked data from its parents',
+  approval: 'somebody has to approve it',
+  rejected: 'somebody rejected it',
   no_answer: 'nobody approved or rejected it in time',
   job_changed: 'the job was edited, and the run had no approval for that',
 };
