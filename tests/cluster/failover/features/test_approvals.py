@@ -37,7 +37,7 @@ def test_a_run_waits_through_a_failover_and_runs_once(make_cluster):
 
     leader.kill()
     assert run in follower.dkron("job", "approvals")
-    assert 'a1 returned {"sum": "42"}' in follower.dkron("job", "approvals", "payout", run)
+    assert 'a1 returned {"sum": "42"}' in follower.dkron("job", "approvals", "payout", run, "--format=pretty")
     assert cluster.witness.read_text() == ""
     follower.dkron("job", "approve", "payout", run, "--comment", "checked")
     until(lambda: follower.call("GET", f"/v1/jobs/payout/runs/{run}")["success"], 120, "the run succeeds")

@@ -10,7 +10,7 @@ import { Card, Facts, Failure } from '../../parts/page.js';
 const MAX_COMMENT = 200;
 
 /** @param {Record<string, string> | null} values */
-const pairsOf = (values) => Object.keys(values ?? {}).length > 0 && html`<pre>${Object.entries(values).map(([name, value]) => `${name}=${value}`).join('\n')}</pre>`;
+const pairsOf = (values) => values && Object.keys(values).length > 0 && html`<pre>${Object.entries(values).map(([name, value]) => `${name}=${value}`).join('\n')}</pre>`;
 
 /** @param {{ run: { job_name: string, run_id: string }, zone: string, onAnswered: () => void }} props */
 export function ApprovalCard({ run, zone, onAnswered }) {
