@@ -74,7 +74,7 @@ export function isHere(zone) {
 export const zoneOf = (jobZone) => (clock.value === 'job' && jobZone !== undefined ? usable(jobZone || serverZone.value) : VIEWER);
 
 /** `style`: full, short, time, minute, day or month. With "Job's time", the first two name the place whose clock it is. */
-export function show(time, style = 'full', jobZone = undefined) {
+export function show(time, style = 'full', /** @type {string | undefined} */ jobZone = undefined) {
   if (time === null || time === undefined) return '–';
   const zone = zoneOf(jobZone);
   const place = clock.value === 'job' && jobZone !== undefined && NAMED.has(style) ? ` ${placeOf(zone)}` : '';
