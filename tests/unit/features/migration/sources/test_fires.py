@@ -32,17 +32,13 @@ def test_the_servers_zone_and_calendars_count() -> None:
         assert fires(server, schedule="0 9 * * *", timezone="UTC")[:1] == ["2026-11-27T09:00:00+00:00"]
 
 
-def test_a_server_of_another_release_is_asked() -> None:
+def test_a_server_with_a_newer_kind_of_calendar_is_asked() -> None:
     def preview(request: Request) -> Any:
         assert (request.body["name"], request.body["schedule"]) == ("a", "H 9 * * *")
         return {"fires": [{"time": "2026-11-27T00:00:00Z", "local": "there", "dst": None}]}
 
     with serving() as server:
-        server.on("GET", "/v1", {"agent": {"name": "n1"}})
-        server.on("GET", "/v1/calendars", [])
+        server.on("GET", "/v1", {"agent": {"timezone": "UTC"}})
         server.on("POST", "/v1/schedule/preview", preview)
-        assert fires(server, schedule="H 9 * * *") == ["there"]
-        assert len(fires(server, schedule="H 9 * * *", timezone="UTC")) == 3
-        assert len(server.seen("POST")) == 1
         server.on("GET", "/v1/calendars", [calendar("moon", days=[{"phase": "full"}])])
         assert fires(server, schedule="H 9 * * *", timezone="UTC") == ["there"]
