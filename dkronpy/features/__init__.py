@@ -14,7 +14,8 @@ The server imports no feature by name. It offers five extension points instead:
 
 1. Record kinds declare what a feature stores, and how that is copied and deleted (`storage/catalog/kinds.py`).
 2. The planner has one *observer*, whose writes are committed together with the events that cause them, and one *hold*,
-   which stops scheduled runs while another cluster is in charge (`core/planner/hooks.py`).
+   which stops scheduled runs while another cluster is in charge. Its *tracing* names the spans of runs
+   (`core/planner/hooks.py`).
 3. Term tasks run for as long as this server is the leader (`cluster/leader/resources.py`).
 4. Hooks extend the writes of jobs (`storage/catalog/writing.py`) and their HTTP routes (`api/base/context.py`).
 5. Health checks detect faults, and provide the texts of their alarms (`core/model/faults.py`)."""
@@ -29,7 +30,8 @@ FEATURE_NAMES = (
     "migration",
     "drill",
     "replay",
+    "traces",
     "dashboard",
 )
 """The folders from which the server and the command line load. A feature may use those before it. Nothing uses
-migration, drill and replay, so each can be deleted together with its line and the folders of its name in the tests."""
+migration, drill, replay and traces, so each can be deleted with its line and the folders of its name in the tests."""

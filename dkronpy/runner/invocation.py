@@ -9,7 +9,9 @@ from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.options.shell import ShellConfig
 
-_SETTING_PREFIXES: Final = ("DKRON_", "DKRONPY_")
+COLLECTOR_CREDENTIALS: Final = ("OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS")
+"""The variables with which a server signs in to the collector of its traces."""
+_SETTING_PREFIXES: Final = ("DKRON_", "DKRONPY_", *COLLECTOR_CREDENTIALS)
 _PUBLIC_VARIABLE_PATTERN: Final = re.compile(
     r"PATH|LD_LIBRARY_PATH|LANG|LANGUAGE|LC_\w+|TZ|SHELL|TMPDIR|HOSTNAME|PYTHONUNBUFFERED"
     r"|SSL_CERT_(?:FILE|DIR)|(?:CURL|REQUESTS)_CA_BUNDLE|NODE_EXTRA_CA_CERTS|(?i:(?:https?|ftp|all|no)_proxy)"

@@ -21,6 +21,7 @@ from dkronpy.api.base.requests import RUN_LINK_PATH
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunSchema, Timestamp, describe_run, time_or_null
+from dkronpy.api.base.trace_context import traceparent_of
 from dkronpy.core.model.auth.credentials import AuthMethod, Link
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import IdempotentRequest
@@ -158,7 +159,7 @@ class LinkRoutes(ContextResource, tag="links"):
 
         200: The trigger is stored.
         410: The link has expired or has been used."""
-        group = await self._catalog.links.use(name, token, self._owners.find_lost_access)
+        group = await self._catalog.links.use(name, token, self._owners.find_lost_access, traceparent_of(request))
         id, _, _ = token.partition(".")
         name = self._catalog.links.find_job(name, token)
         log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})

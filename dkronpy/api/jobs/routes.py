@@ -19,6 +19,7 @@ from dkronpy.api.base.parameters import Deferred, ExistingJob, InBody, JobName
 from dkronpy.api.base.query import Alias, OptionalText, QueryFlag, SortOrder, TakeFlag, TextFlag, choice, integer
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import describe_run
+from dkronpy.api.base.trace_context import traceparent_of
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
 from dkronpy.api.jobs.folders import JobFilters, folders_by
 from dkronpy.api.jobs.placement import refusal_warnings, with_default_nodes
@@ -222,7 +223,8 @@ class JobRoutes(ContextResource, tag="jobs"):
 
         def trigger(job: Job, now: TimeNs) -> TriggerRecord:
             check_environment(request, job, spec.env)
-            return to_trigger(spec, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
+            record = to_trigger(spec, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
+            return msgspec.structs.replace(record, traceparent=traceparent_of(request))
 
         group = await self._catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"

@@ -13,6 +13,7 @@ from dkronpy.api.base.parameters import InBody, JobName
 from dkronpy.api.base.responses import HttpError, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunId, RunSchema, Timestamp, describe_run
+from dkronpy.api.base.trace_context import traceparent_of
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
@@ -111,7 +112,8 @@ class RerunRoutes(ContextResource, tag="jobs"):
         side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
         record = build_rerun(run, choice.nodes, side_runs, job_of, now=self._now(), by=author_of(request))
         env = self._validate_env(request, job, run, record.env, spec)
-        return replace(record, env=env, kept=choice.kept), [*choice.warnings, *self._find_warnings(job, run)]
+        record = replace(record, env=env, kept=choice.kept, traceparent=traceparent_of(request))
+        return record, [*choice.warnings, *self._find_warnings(job, run)]
 
     async def _find_runs(self, request: Request, name: str, id: str | None) -> tuple[Run, Run]:
         """Return the run that the request means, and the run that did its work last, which may be the same."""

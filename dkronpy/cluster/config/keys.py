@@ -110,7 +110,7 @@ def did_you_mean(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
 # ---- Keys of Dkron (of any version) that have no effect here. They are accepted with a warning.
 
 _IGNORED_BY_REASON = {
-    "metrics are always served at /metrics": ["otel-endpoint", "enable-prometheus"],
+    "metrics are always served at /metrics": ["enable-prometheus"],
     "leader election needs no tuning": [
         *("raft-multiplier", "raft-duration", "fast", "bootstrap", "node-id", "reconcileinterval"),
     ],

@@ -556,6 +556,11 @@ class Settings(SignInSettings, NotificationSettings):
         values.statsd_tags,
         _metrics_info("NAME:VALUE", "add this tag to everything sent to DogStatsD; repeatable"),
     ] = ()
+    otel_endpoint: Annotated[
+        str,
+        values.collector,
+        _metrics_info("URL", "send traces of runs to this OpenTelemetry collector. HOST:PORT means gRPC with TLS"),
+    ] = ""
 
     tokens: tuple[FileToken, ...] = ()
     """The tokens in `http_token_file`."""

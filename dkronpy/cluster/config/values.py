@@ -39,6 +39,7 @@ _HELO_PATTERN = re.compile(r"[A-Za-z0-9.-]+|\[[A-Za-z0-9.:]+\]")
 _KEYSPACE_PATTERN = re.compile(r"[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*")
 _ORIGIN_PATTERN = re.compile(r"https?://[a-z0-9.-]+(:[0-9]{1,5})?|https?://\[[0-9a-f:]+\](:[0-9]{1,5})?")
 _WEB_ADDRESS_PATTERN = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+(/[A-Za-z0-9._~/%-]*)?")
+_COLLECTOR_PATTERN = re.compile(rf"{_WEB_ADDRESS_PATTERN.pattern}|[\w.:\[\]-]+")
 _QUANTILE_PATTERN = re.compile(r"0?\.[0-9]{1,17}|0|1(\.0+)?")
 _HEADER_NAME_PATTERN = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _STATSD_TAG_PATTERN = re.compile(r"[^\s|#,]+")
@@ -205,6 +206,9 @@ def peers(default_port: int, *, providers: bool = False) -> Parser:
 def optional_peer(default_port: int) -> Parser:
     """Parse the address of another program; an empty text means none."""
     return _from_text(lambda text: parse_peer(text, default_port), optional=True)
+
+
+collector = _matching(_COLLECTOR_PATTERN, "a URL such as http://HOST:4318, or HOST:PORT for gRPC")
 
 
 def parse_quantile(text: str) -> float:

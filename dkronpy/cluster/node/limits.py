@@ -12,7 +12,12 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.limits import AllowedCommand, NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, TIME_VARIABLES, find_needed_parent_variables
+from dkronpy.core.model.runs.variables import (
+    AUTOMATIC_VARIABLES,
+    TIME_VARIABLES,
+    TRACE_VARIABLE,
+    find_needed_parent_variables,
+)
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.process_limits import ProcessLimits
@@ -122,8 +127,9 @@ def limit_parent_variables(dispatch: Dispatch, limits: NodeLimits) -> Dispatch:
     except ExecutorConfigError:
         return dispatch  # the runner says what is wrong, and starts nothing
     variables = dispatch.chain_env.items()
+    harmless = TIME_VARIABLES | {TRACE_VARIABLE}
     choices = [
-        {name: value for name, value in variables if name in TIME_VARIABLES or entry.allows_variable(name, value)}
+        {name: value for name, value in variables if name in harmless or entry.allows_variable(name, value)}
         for entry in limits.entries_for(build_argv(config, dispatch))
         if not _find_forbidden(entry, dispatch, config)
     ]

@@ -155,6 +155,7 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     rerun_of: int = 0
     nodes: tuple[str, ...] = ()
     kept: tuple[NodeResult, ...] = ()
+    traceparent: str = ""
 
     @property
     def is_planned(self) -> bool:
@@ -180,6 +181,7 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             self.rerun_of,
             self.nodes,
             self.kept,
+            self.traceparent,
         )
 
 

@@ -1,4 +1,4 @@
-"""The hooks through which features take part in planning: the alerts observe it, and a standby cluster holds it.
+"""The hooks through which features take part in planning: alerts observe it, a standby holds it, traces name its runs.
 
 These base classes do nothing. The planner calls them while it fills a step (one commit), so what they write is
 committed together with its cause, or not at all. Like the planner, they do no I/O and read no clock."""
@@ -69,6 +69,16 @@ class PlanObserver:
     def wake_at(self, now: TimeNs) -> TimeNs | None:
         """Return when `plan` has something to do, or None if only an event can change that."""
         return None
+
+
+class RunTracing:
+    """Gives runs and executions their place in a trace, as a W3C `traceparent`, or "" if runs are not traced."""
+
+    def of_run(self, execution: Execution) -> str:
+        return ""
+
+    def of_attempt(self, execution: Execution) -> str:
+        return ""
 
 
 class SchedulingHold:

@@ -21,7 +21,7 @@ from dkronpy.core.planner.admission.control import AdmissionControl, Verdict
 from dkronpy.core.planner.admission.fair_queue import FairQueue, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.planner.admission.shares import destination_of
-from dkronpy.core.planner.hooks import PlanObserver, SchedulingHold
+from dkronpy.core.planner.hooks import PlanObserver, RunTracing, SchedulingHold
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.nodes import PlannerNodes
 from dkronpy.core.planner.placement.roster import NodeRoster
@@ -53,7 +53,7 @@ def _first_copy(position: DigestPosition) -> DigestPosition:
 class SchedulerState(JobDefinitions):
     """The jobs, their states and the runs in flight. The leader updates the `nodes` before each plan, and `pause`,
     `env`, `exclusions` and the queue's limits when they change. Everything else goes through the `inbox`. It sets
-    `compiling` before the loading, and features set `observer` and `hold` after it."""
+    `compiling` before the loading, and features set `observer`, `hold` and `tracing` after it."""
 
     def __init__(
         self,
@@ -71,6 +71,7 @@ class SchedulerState(JobDefinitions):
         self.inbox = Inbox()
         self.observer = PlanObserver()
         self.hold = SchedulingHold()
+        self.tracing = RunTracing()
         self.suspended_jobs: set[str] = set()
         """Enabled jobs that look disabled because another cluster schedules them. Their queued runs still start."""
         self.epoch = epoch

@@ -133,7 +133,7 @@ async def describe_method(
                 raise Failed(f"{server} did not describe its methods: {code.name}: {reason}") from None
 
 
-async def call_method(channel: aio.Channel, method: MethodDescriptor, options: GrpcOptions) -> None:
+async def call_method(channel: aio.Channel, method: MethodDescriptor, options: GrpcOptions, traceparent: str) -> None:
     """Call a method, and print its responses. Raises Failed if the status or the body isn't what the job expects."""
     pool = method.containing_service.file.pool
     try:
@@ -145,11 +145,14 @@ async def call_method(channel: aio.Channel, method: MethodDescriptor, options: G
         request_serializer=type(request).SerializeToString,
         response_deserializer=GetMessageClass(method.output_type).FromString,
     )
+    metadata = parse_metadata(options.headers)
+    if traceparent and "traceparent" not in dict(metadata):
+        metadata = (*metadata, ("traceparent", traceparent))
     matches = not options.pattern
     code = StatusCode.OK
     reason = ""
     try:
-        async for response in send(request, metadata=parse_metadata(options.headers), timeout=options.timeout or None):
+        async for response in send(request, metadata=metadata, timeout=options.timeout or None):
             text = json_format.MessageToJson(response, indent=None, ensure_ascii=False, descriptor_pool=pool)
             print(text, flush=True)
             matches = matches or matches_go_pattern(options.pattern, text)

@@ -2,6 +2,7 @@
 
 import os
 
+from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.grpc.options import URL_PATTERN, GrpcOptions
 from dkronpy.executors.publisher import Request
@@ -23,7 +24,7 @@ class Grpc(Request[GrpcOptions]):
         async with connect(server, self.options) as channel:
             method = await describe_method(channel, server, service, name, self.options)
             self.known = UNCONFIRMED_TEXT
-            await call_method(channel, method, self.options)
+            await call_method(channel, method, self.options, self.context.env.get(TRACE_VARIABLE, ""))
 
     @classmethod
     def missing(cls) -> str:

@@ -29,7 +29,7 @@ class JobRequest(NamedTuple):
     body: bytes
     signing_keys: tuple[bytes, ...]
 
-    def build_headers(self, webhook_id: str) -> CIMultiDict[str]:
+    def build_headers(self, webhook_id: str, traceparent: str) -> CIMultiDict[str]:
         """Return all headers, with a signature of this moment if there are keys. Raises ValueError."""
         headers = CIMultiDict[str]()
         for name, value in self.headers:
@@ -44,6 +44,8 @@ class JobRequest(NamedTuple):
         if self.body and "Content-Type" not in headers and _is_json(self.body):  # Many servers need this type.
             headers["Content-Type"] = "application/json"
         headers.setdefault("Accept-Encoding", "gzip")
+        if traceparent:
+            headers.setdefault("traceparent", traceparent)
         webhook_id = headers.setdefault(ID_HEADER, webhook_id)
         if self.signing_keys:
             now = int(time.time())

@@ -14,6 +14,7 @@ import aiohttp
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.webhooks import JOB_CREATED_VARIABLE, build_webhook_id
 from dkronpy.core.values.go_pattern import Pattern
@@ -133,7 +134,7 @@ class HttpSender:
             async with session.request(
                 request.method,
                 request.url,
-                headers=request.build_headers(webhook_id),
+                headers=request.build_headers(webhook_id, dispatch.chain_env.get(TRACE_VARIABLE, "")),
                 data=request.body or None,
                 ssl=tls,
                 allow_redirects=False,

@@ -123,10 +123,10 @@ async def test_tls(run, tmp_path):
             await run("grpc", url=url, tlsEnable="true", tlsRootCAsFile=str(tmp_path / "none"))
 
 
-def test_metadata_from_a_secret(shop):
+def test_metadata_from_a_secret_and_from_the_trace(shop):
     config = {"url": f"{shop.address}/shop.Orders/Ship", "headers": '["Authorization: Bearer {{secret: key}}"]'}
-    order = Dispatch("j", 1, 1, "n", "grpc", config, secrets={"key": "x,y\n"})
+    order = Dispatch("j", 1, 1, "n", "grpc", config, secrets={"key": "x,y\n"}, chain_env={"TRACEPARENT": "00-ab"})
     command = [sys.executable, "-m", "dkronpy.executors", "grpc"]
     done = subprocess.run(command, input=msgspec.msgpack.encode(order), capture_output=True)
     assert (done.returncode, done.stdout, done.stderr) == (0, b"{}\n", b"")
-    assert shop.metadata["authorization"] == "Bearer x,y"
+    assert (shop.metadata["authorization"], shop.metadata["traceparent"]) == ("Bearer x,y", "00-ab")

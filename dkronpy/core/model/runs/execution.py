@@ -82,6 +82,8 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """It is only kept until the dependent job starts."""
     nodes: tuple[str, ...] = ()
     """Where it ran. Only a dependent job with `same_node` is told."""
+    traceparent: str = ""
+    """Its span, if runs are traced."""
 
     @property
     def key(self) -> tuple[str, int]:
@@ -252,6 +254,8 @@ class TriggerOrigin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The nodes of a rerun. Without any, the job's tags pick them."""
     kept: tuple[NodeResult, ...] = ()
     """The results of the nodes that a rerun leaves out. They count towards its own result."""
+    traceparent: str = ""
+    """The span of the request, whose trace the run continues."""
 
 
 class Declined(msgspec.Struct, frozen=True, gc=False):

@@ -7,6 +7,8 @@ from typing import Final
 CHAIN_TIME_VARIABLE: Final = "CHAIN_SCHEDULE_TIME"
 TIME_VARIABLES: Final = frozenset({CHAIN_TIME_VARIABLE, "CHAIN_SCHEDULE_DATE", "SCHEDULE_DATE", "SCHEDULE_TIMEZONE"})
 """The variables in `Dispatch.chain_env` that no user's text can reach, so that every command may have them."""
+TRACE_VARIABLE: Final = "TRACEPARENT"
+"""The attempt's span, also in `Dispatch.chain_env`. It only has hex digits and dashes, so every command may have it."""
 
 PREVIOUS_RUN_VARIABLES: Final = {
     prefix: tuple(f"{prefix}_{name}" for name in ("RUN_ID", "SCHEDULE_TIME", "START_TIME", "STOP_TIME", "EXIT_CODE"))

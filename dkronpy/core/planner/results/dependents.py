@@ -67,7 +67,7 @@ def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None
 
 
 def _trigger_dependents(scheduler: SchedulerState, step: Step, run: Run, now: TimeNs) -> None:
-    parent = as_parent_run(run, scheduler.known_job(run.job))
+    parent = replace(as_parent_run(run, scheduler.known_job(run.job)), traceparent=scheduler.tracing.of_run(run.first))
     while run.dependents and step.has_room(3):
         name = run.dependents[0]
         run.dependents = run.dependents[1:]

@@ -22,6 +22,7 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.model.runs.trial import is_trial_of
+from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.endings import count_missed
@@ -317,6 +318,8 @@ def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, executio
         chain_env=build_date_env(scheduler, job, execution) | build_chain_env(execution, work.executor),
         parents=build_parents_file(execution),
     )
+    if traceparent := scheduler.tracing.of_attempt(execution):
+        message.chain_env[TRACE_VARIABLE] = traceparent
     step.dispatches.append(PendingDispatch(message, execution.spool))
     if execution.spool:  # An absent node doesn't get the dispatch, and must not look busy when it returns.
         scheduler.load.add_dispatch(execution.key)

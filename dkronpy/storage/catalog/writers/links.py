@@ -134,7 +134,7 @@ class LinkWriter(Writer):
         """Return the link that a token belongs to. Raises LinkNotFoundError or LinkExpiredError."""
         return self._validate_token(job, token, check_owner)[1].value
 
-    async def use(self, job: str, token: str, check_owner: OwnerAccessCheck) -> int:
+    async def use(self, job: str, token: str, check_owner: OwnerAccessCheck, traceparent: str = "") -> int:
         """Run the link's job and return the group. The commit that requests the run also counts the use, so a
         single-use link starts only one run, even if several servers get it at once.
 
@@ -147,7 +147,7 @@ class LinkWriter(Writer):
             used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
             group = await self._requests.trigger(
                 name,
-                functools.partial(_build_trigger, id, link),
+                functools.partial(_build_trigger, id, link, traceparent),
                 guards=[guard_unchanged(key, stored)],
                 extra_operations=[Put(key, encode(used))],
                 source=f"made by {link.creator}" + (f", taken over by {link.by}" if link.by != link.creator else ""),
@@ -190,6 +190,6 @@ def _link_values(id: str, link: Link) -> FieldValues:
     return {"id": id, "owner": link.by, "expires_at": expires, "once": link.once, "env": conceal_values(link.env)}
 
 
-def _build_trigger(id: str, link: Link, job: Job, now: TimeNs) -> TriggerRecord:
+def _build_trigger(id: str, link: Link, traceparent: str, job: Job, now: TimeNs) -> TriggerRecord:
     env = build_trigger_env(job.parameters, {}, link.env)
-    return TriggerRecord(now, Trigger.LINK, id, env, now, link.type, link.description)
+    return TriggerRecord(now, Trigger.LINK, id, env, now, link.type, link.description, traceparent=traceparent)

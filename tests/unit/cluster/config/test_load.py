@@ -142,7 +142,7 @@ def test_flag_forms():
     [
         (["--region"], "--region: … missing … --region=NAME"),
         (["--region", "--server"], "--region: … missing … --region=NAME"),
-        (["--otel-endpoint"], "--otel-endpoint: … missing … --otel-endpoint=VALUE"),
+        (["--node-id"], "--node-id: … missing … --node-id=VALUE"),
         (["--htp-addr=:1"], "--htp-addr: unknown flag (did you mean --http-addr?)"),
         (["--tags=a=b"], "--tags: unknown flag (did you mean --tag?)"),
         (["--zzz", "1"], '--zzz: unknown flag\nunexpected argument "1"'),
