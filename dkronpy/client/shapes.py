@@ -1591,6 +1591,8 @@ class JobInput(TypedDict, total=False):
     """Runs the job after each success of the named job, as in Dkron. `depends_on` can name several parents."""
     depends_on: str | Sequence[Any] | Mapping[str, Any] | None
     """The parents whose runs start the job, instead of `parent_job` or a schedule."""
+    approval: str | Sequence[Any] | Mapping[str, Any] | None
+    """Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs."""
     processors: Mapping[str, Any]
     """What happens to the output of each execution: the options of `log`, `files`, `syslog`, `fluent`, `elasticsearch`,
     `email` and `slack`."""

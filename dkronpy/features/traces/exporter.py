@@ -36,7 +36,8 @@ class _SdkLog(logging.Handler):
 def build_tracer(endpoint: str, node: str) -> RunTracer:
     """Return a tracer that sends to `endpoint`, or else to where the variables say. Raises ValueError and OSError."""
     sdk_log = logging.getLogger("opentelemetry")
-    sdk_log.handlers, sdk_log.propagate = [_SdkLog(logging.WARNING)], False
+    sdk_log.addHandler(_SdkLog(logging.WARNING))
+    sdk_log.propagate = False
     defaults = {"service.name": "dkron", "service.version": __version__, "service.instance.id": node}
     resource = Resource.create(defaults).merge(OTELResourceDetector().detect())
     queue_size = None if os.environ.get("OTEL_BSP_MAX_QUEUE_SIZE") else MAX_QUEUED_SPANS

@@ -39,6 +39,7 @@ class TracesFeature(Feature):
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
         self._tracer: RunTracer | None = None
+        self._threads = DaemonThreadPool("the collector of traces", max_threads=2)  # to send, and to shut down
         settings = host.settings()
         if not wants_traces(settings.otel_endpoint, os.environ):
             return
@@ -51,7 +52,6 @@ class TracesFeature(Feature):
             return
         except (ValueError, OSError) as error:
             raise StartError(f"traces can't be sent: {error}") from error
-        self._threads = DaemonThreadPool("the collector of traces", max_threads=2)  # to send, and to shut down
         self.term_tasks = [lambda term: TraceTask(term, tracer, self._threads)]
 
     async def close(self) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from hashlib import blake2b
 from typing import NamedTuple
 
-from dkronpy.core.model.runs.execution import Execution, Trigger
+from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.units import TimeNs
 
@@ -49,7 +49,7 @@ def outline_run(run: Run) -> SpanOutline:
         "dkron.state": state,
     }
     if not run.may_have_run:
-        attributes["dkron.reason"] = str(first.reason)
+        attributes["dkron.reason"] = first.reason
     has_failed = not run.succeeded if run.may_have_run else first.should_have_run
     return SpanOutline("", run.job, start, run.ended_at, attributes, state if has_failed else "")
 
@@ -59,12 +59,12 @@ def outline_parts(run: Run, due: TimeNs) -> Iterator[SpanOutline]:
     first = run.first
     if first.approval is not None:
         answered = first.approval.at or run.ended_at
-        yield from _wait("approval", due, answered, "approval")
+        yield from _wait("approval", due, answered, Reason.APPROVAL.value)
         due = answered
     attempts = {(each.attempt, each.node): each for each in run.executions.values() if each.attempt}
     began = min(map(_start_of, attempts.values()), default=run.ended_at)
     reason = first.waited_for if attempts else first.reason
-    yield from _wait("start", due, began, "" if reason == "approval" else str(reason))
+    yield from _wait("start", due, began, "" if reason == Reason.APPROVAL else reason)
     for attempt in attempts.values():
         if previous := attempts.get((attempt.attempt - 1, attempt.retry_of or attempt.node)):
             yield from _wait(attempt.id, previous.finished or due, _start_of(attempt), "retry")
