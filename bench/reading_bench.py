@@ -171,6 +171,8 @@ def backup(checkout: Checkout) -> Iterator[Row]:
     packed = path.read_bytes()
     content = gzip.decompress(packed) if packed.startswith(b"\x1f\x8b") else zstd.decompress(packed)
     yield Row("backup", taking, "zstd of its content", own_seconds(lambda: zstd.compress(content)))
+    sample = content[: len(content) // checkout.scale]
+    yield Row("the same", taking, "gzip of its content", own_seconds(lambda: gzip.compress(sample, 6)) * checkout.scale)
     kept = reading_data.JOBS * checkout.scale * reading_data.RUNS_PER_JOB * 2000
     yield Row("backup, in MB", len(packed) / 1e6, "the output", kept / 1e6)
     yield Row("restore", checkout.seconds(f"restore {path} --data-dir restored"), "backup", taking)
