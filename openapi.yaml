@@ -2388,6 +2388,63 @@ paths:
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/executions/{execution}/file:
+    get:
+      operationId: downloadFile
+      x-needs: output
+      tags: [executions]
+      summary: Download a file that an execution has left.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Execution'}
+      - name: name
+        description: The file's name, as the list has it.
+        in: query
+        schema: {type: string}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/octet-stream:
+              schema: {type: string}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
+  /v1/jobs/{job}/executions/{execution}/files:
+    get:
+      operationId: listFiles
+      x-needs: output
+      tags: [executions]
+      summary: The files that an execution has left.
+      parameters:
+      - {$ref: '#/components/parameters/Job'}
+      - {$ref: '#/components/parameters/Execution'}
+      - name: parents
+        description: List the files of the runs that have started it instead, as far as you may read their output.
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
+      responses:
+        '200':
+          description: OK.
+          content:
+            application/json:
+              schema:
+                type: array
+                items: {$ref: '#/components/schemas/RunFile'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '410': {$ref: '#/components/responses/NoLongerThere'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/jobs/{job}/executions/{execution}/kill:
     post:
       operationId: killExecution
@@ -7365,6 +7422,8 @@ components:
         kill_grace: {type: string, x-type: duration, default: 10s, description: The time between TERM and KILL.}
         mem_limit: {type: string, x-type: size, description: The memory limit for all of the run's processes together. A run that exceeds
             it is killed.}
+        files_limit: {type: string, x-type: size, default: 100MB, description: How much a run may leave in $RETURN_FILES_DIR. A run that
+            leaves more fails.}
         cpu_limit: {type: string, x-type: number, description: 'How many CPUs the run may use, such as 0.5. Needs a cgroup.'}
         max_processes: {type: string, x-type: integer, description: The most processes and threads of a run. Needs a cgroup.}
         nice: {type: string, x-type: integer, description: 'The CPU priority, from -20 (highest) to 19 (lowest).'}
@@ -8803,8 +8862,8 @@ components:
       description: An execution without its output.
       required: [id, job_name, started_at, finished_at, success, node_name, group, run_id, attempt, state, fire_time, scheduled_time, chain_time,
         rerun_of, decided_at, not_before, waited_for, reason, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at,
-        exit_code, error, ended_by, epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count,
-        replaced, declined, env, concurrency_group, parents, delay_seconds, external_id, earlier_run_id]
+        exit_code, error, ended_by, epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, has_files, check, last_fire_time,
+        count, replaced, declined, env, concurrency_group, parents, delay_seconds, external_id, earlier_run_id]
       properties:
         id: {type: string}
         job_name: {type: string}
@@ -8849,6 +8908,7 @@ components:
         max_memory: {type: integer, format: int64, nullable: true, description: 'Peak memory in bytes: of all its processes on a node with
             cgroups, and elsewhere of the largest. Null if it is unknown, or if that one has less than about 40 MB.'}
         return_data: {description: The content of the run's return_data.json or return_data.yaml; null if there is none.}
+        has_files: {type: boolean, description: Whether it has left files in `$RETURN_FILES_DIR`.}
         check: {$ref: '#/components/schemas/Check'}
         last_fire_time: {type: string, format: date-time, nullable: true, description: The last of the fires that this record stands for.}
         count: {type: integer, description: How many fires this record stands for.}
@@ -9785,12 +9845,13 @@ components:
     ParentRun:
       type: object
       description: A parent's run, including all nodes and attempts.
-      required: [job, group, run_id, finished_at]
+      required: [job, group, run_id, finished_at, has_files]
       properties:
         job: {type: string}
         group: {type: integer, format: int64}
         run_id: {$ref: '#/components/schemas/RunId'}
         finished_at: {type: string, format: date-time, nullable: true}
+        has_files: {type: boolean}
     Pause:
       type: object
       description: Whether all scheduling is paused, and if so, since when, why and by whom.
@@ -10052,6 +10113,16 @@ components:
         by: {type: string}
         at: {type: string, format: date-time, nullable: true}
         comment: {type: string}
+    RunFile:
+      type: object
+      description: A file that an execution has left in `$RETURN_FILES_DIR`.
+      required: [job_name, execution_id, name, size, sha256]
+      properties:
+        job_name: {type: string}
+        execution_id: {type: string}
+        name: {type: string, description: Its path within that directory.}
+        size: {type: integer, format: int64}
+        sha256: {type: string}
     RunId: {type: string, pattern: '^[0-9]{1,19}$', description: Identifies a run of a job. It is the run's `group` as text.}
     RunInShort:
       type: object

@@ -46,6 +46,7 @@ from dkronpy.api.runs.chains import ChainRoutes
 from dkronpy.api.runs.executions import ExecutionRoutes
 from dkronpy.api.runs.explain import ExplainRoutes
 from dkronpy.api.runs.external_runs import ExternalRunRoutes, PingRoutes
+from dkronpy.api.runs.files import FileRoutes
 from dkronpy.api.runs.history import HistoryRoutes
 from dkronpy.api.runs.imports import ImportRoutes
 from dkronpy.api.runs.job_stats import JobStatsRoutes
@@ -88,6 +89,7 @@ def create_application(
         ExternalRunRoutes(context),
         PingRoutes(context),
         OutputRoutes(context),
+        FileRoutes(context),
         ScheduleRoutes(context),
         HeatmapRoutes(context),
         CalendarRoutes(context),

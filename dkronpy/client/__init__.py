@@ -102,6 +102,7 @@ __all__ = [
     "Retention",
     "RevokedNode",
     "Role",
+    "RunFile",
     "RunResult",
     "SavedView",
     "Secret",

@@ -739,6 +739,17 @@ class AsyncClient:
                     yield Chunk(position, data)
                     position += len(data)
 
+    async def files(self, job: str, execution: str, *, parents: bool = False) -> list[shapes.RunFile]:
+        """Return the files that an execution has left, or those that its `parents` have left for it."""
+        query = {"parents": "true"} if parents else None
+        return await self._request("GET", f"{_execution_path(job, execution)}/files", query=query)
+
+    async def file(self, job: str, execution: str, name: str) -> AsyncGenerator[bytes,]:
+        """Yield the content of a file that an execution has left. Raises `Unreachable` if it does not arrive whole."""
+        async with self._http.stream(f"{_execution_path(job, execution)}/file", {"name": name}, "*/*") as stream:
+            async for item in stream.chunks():
+                yield item
+
     async def follow(self, job: str, execution: str, offset: int = 0) -> AsyncGenerator[Piece,]:
         """Yield an execution's output from byte `offset` as it is written, until the execution ends."""
         query = {"follow": "true", "offset": str(offset)}

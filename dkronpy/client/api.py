@@ -732,6 +732,16 @@ class Client:
                     yield Chunk(position, data)
                     position += len(data)
 
+    def files(self, job: str, execution: str, *, parents: bool = False) -> list[shapes.RunFile]:
+        """Return the files that an execution has left, or those that its `parents` have left for it."""
+        query = {"parents": "true"} if parents else None
+        return self._request("GET", f"{_execution_path(job, execution)}/files", query=query)
+
+    def file(self, job: str, execution: str, name: str) -> Iterator[bytes]:
+        """Yield the content of a file that an execution has left. Raises `Unreachable` if it does not arrive whole."""
+        with self._http.stream(f"{_execution_path(job, execution)}/file", {"name": name}, "*/*") as stream:
+            yield from stream.chunks()
+
     def follow(self, job: str, execution: str, offset: int = 0) -> Iterator[Piece]:
         """Yield an execution's output from byte `offset` as it is written, until the execution ends."""
         query = {"follow": "true", "offset": str(offset)}

@@ -628,6 +628,8 @@ class Execution(TypedDict):
     unknown, or if that one has less than about 40 MB."""
     return_data: Any
     """The content of the run's return_data.json or return_data.yaml; null if there is none."""
+    has_files: bool
+    """Whether it has left files in `$RETURN_FILES_DIR`."""
     check: str
     last_fire_time: str | None
     """The last of the fires that this record stands for."""
@@ -1069,6 +1071,7 @@ class ParentRun(TypedDict):
     group: int
     run_id: str
     finished_at: str | None
+    has_files: bool
 
 
 class Pause(TypedDict):
@@ -1220,6 +1223,17 @@ class Role(TypedDict):
     """Whether the role always exists and can't be changed."""
     updated_at: str | None
     updated_by: str
+
+
+class RunFile(TypedDict):
+    """A file that an execution has left in `$RETURN_FILES_DIR`."""
+
+    job_name: str
+    execution_id: str
+    name: str
+    """Its path within that directory."""
+    size: int
+    sha256: str
 
 
 class RunResult(TypedDict):

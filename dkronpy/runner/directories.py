@@ -79,7 +79,7 @@ class RunDirectories:
         if "/" in key[0]:  # No leader may delete anything outside `runs`.
             return
         for path in filter(os.path.exists, (self.execution_path(key), self.job_path(key[0]))):
-            _delete(path)
+            delete_directory(path)
 
     def prune(self, job: str, in_use: Collection[str]) -> None:
         """Delete a job's directories, except for the newest and those `in_use`. This is too slow for the event loop."""
@@ -93,7 +93,7 @@ class RunDirectories:
             return
         for name in runs[:-MAX_DIRECTORIES_PER_JOB]:
             if name not in in_use:
-                _delete(self.job_path(job) / name)
+                delete_directory(self.job_path(job) / name)
 
 
 def read_return_data(directory: Path) -> tuple[str, str]:
@@ -200,7 +200,7 @@ def _chronological_key(name: str) -> tuple[int, int, str]:
     return int(group), int(attempt), node
 
 
-def _delete(directory: Path) -> None:
+def delete_directory(directory: Path) -> None:
     """Delete a directory, or as much of it as possible."""
     problems = list[object]()
     try:

@@ -5,8 +5,8 @@ journal before it takes effect, so that another runner can continue after a cras
 import asyncio
 import logging
 import time
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache, partial
 from itertools import islice
 from typing import Final
 
@@ -147,7 +147,7 @@ class ExecutionManager(ExecutionListener):
         """Stop an execution, and return whether it was running or about to start. `force` skips the grace period."""
         self.supervisor.poll()  # it may have ended by itself
         execution = self._executions.get(spool_name(key))
-        if execution is None or execution.finished is not None:
+        if execution is None or execution.is_over:
             return False
         reason = "killed on request"
         if execution.spawned is None:
@@ -172,6 +172,8 @@ class ExecutionManager(ExecutionListener):
         for execution in done:
             del self._executions[execution.id]
             self._with_directory.discard(execution.key)
+            if execution.ended is not None and execution.ended.files_size:
+                self._files.remove_archive(execution.id)
             if execution.output.is_held:
                 self._journaled_output_bytes -= execution.output.size
             else:
@@ -192,7 +194,7 @@ class ExecutionManager(ExecutionListener):
 
     async def close(self) -> None:
         """Leave the processes and the journal to the next runner."""
-        tasks = [task for each in self.unacknowledged for task in (each.user_lookup, each.http_task)]
+        tasks = [task for each in self.unacknowledged for task in (each.user_lookup, each.http_task, each.packing)]
         await cancel_and_wait(*tasks)
         await self._http.close()
         for execution in self.unacknowledged:
@@ -240,6 +242,18 @@ class ExecutionManager(ExecutionListener):
         """Record and report an execution's result. `error` is also appended to the output; with `quiet`, only if the
         output is empty. `connect_error` says why an HTTP request got no connection. `node_fault` means that a problem
         of this node, such as a full disk, prevented the start, and `refused` that this node can't run the job."""
+        if execution.accepted.process and execution.packing is None and self._needs_packing(execution):
+            finish = partial(
+                self.on_finished, execution, state, exit_code, error, node_fault=node_fault, refused=refused
+            )
+            self._pack_files(execution, finish)
+            return
+        files_size, files_problem = (0, "") if execution.packing is None else execution.packing.result()
+        if files_problem:
+            if (mask := execution.output.mask) is not None:  # It may name a file.
+                files_problem = mask.mask_text(files_problem)
+            error = "; ".join(filter(None, (files_problem, error)))
+            state = ExecutionState.FAILED if state is ExecutionState.SUCCESS else state
         output = execution.output
         if error and not (quiet and output.size):
             output.add_note(error)
@@ -278,6 +292,7 @@ class ExecutionManager(ExecutionListener):
             marks=output.encode_line_times(),
             unable=node_fault,
             refused=refused,
+            files_size=files_size,
         )
         # The next runner can read return data from the run's directory again, but couldn't mask the secrets in it.
         kept_data = data if output.mask is not None or any(result) or is_trial(execution.key[0]) else ""
@@ -285,12 +300,33 @@ class ExecutionManager(ExecutionListener):
         execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=kept_tail, data=kept_data))
         execution.http_task = None
         self._record(execution.finished)
-        if has_files:
+        if execution.packing is not None:
+            self.flush_journal()
+            deleting = self._loop.run_in_executor(None, self._files.delete_directories, execution.id)
+            deleting.add_done_callback(lambda _: self._files.remove(execution.id))
+        elif has_files:
             self.flush_journal()  # or a crash would lose the result with its file
             self._files.remove(execution.id)
         if execution.cgroup is not None:
             execution.cgroup.remove()
         self._emit(execution.ended)
+
+    def _needs_packing(self, execution: LocalExecution) -> bool:
+        return execution.is_receiving_files or not self._files.remove_empty_directories(execution.id)
+
+    def _pack_files(self, execution: LocalExecution, finish: Callable[[], None]) -> None:
+        """Pack the job's files in the background, and then call `finish`. After a crash, the next runner does it."""
+
+        async def pack() -> tuple[int, str]:
+            if execution.is_receiving_files and execution.user_lookup is not None:
+                await asyncio.wait([execution.user_lookup])  # Its files can only be deleted after that.
+            return await asyncio.to_thread(self._files.pack, execution.id, execution.accepted.files_limit)
+
+        execution.output.spill()
+        if execution.exited is not None:
+            self._record(execution.exited)
+        execution.packing = self._loop.create_task(pack())
+        execution.packing.add_done_callback(lambda task: task.cancelled() or finish())  # `close` cancels it
 
     def _reserve_for_output(self, size: int) -> bool:
         """Make room in the journal for an output of `size` bytes, and return whether that was possible."""
@@ -355,6 +391,7 @@ class ExecutionManager(ExecutionListener):
             processes=limits.max_processes,
             nice=limits.nice or 0,
             keeps_output=dispatch.keeps_output,
+            files_limit=config.files_limit if is_shell else 0,
         )
         execution = LocalExecution(accepted, self._spool.create_output(name, processed=dispatch.processed))
         if secrets:
@@ -365,14 +402,14 @@ class ExecutionManager(ExecutionListener):
     def _start(self, execution: LocalExecution) -> None:
         unstarted = execution.pending_start
         execution.pending_start = None
-        if unstarted is None or execution.finished is not None:
+        if unstarted is None or execution.is_over:
             return  # killed before it started
         dispatch, config = unstarted
         if isinstance(config, ExecutorConfigError):
             self.on_finished(execution, ExecutionState.FAILED, error=str(config))
         elif not isinstance(config, ShellConfig):
             self._start_http_request(execution, config, dispatch)
-        elif (needs_user_lookup(config) or config.env_file) and execution.user_lookup is None:
+        elif (needs_user_lookup(config) or config.env_file or dispatch.parent_files) and execution.user_lookup is None:
             execution.pending_start = unstarted
             self._prepare(execution, config, dispatch)
         else:
@@ -385,6 +422,9 @@ class ExecutionManager(ExecutionListener):
             login = await self._launcher.prepare(config, dispatch)
             if execution.finished is None and (passwords := list_passwords(login.file_variables)):
                 execution.pending_start = (self._mask_passwords(execution, dispatch, passwords), config)
+            if dispatch.parent_files and not execution.is_over:
+                execution.is_receiving_files = True
+                await self._launcher.receive_parent_files(config, dispatch, login)
             return login
 
         def done(task: asyncio.Task[JobUser]) -> None:
@@ -478,6 +518,7 @@ class ExecutionManager(ExecutionListener):
         unfinished = {name for name, execution in self._executions.items() if execution.finished is None}
         in_use = unfinished | self._in_earlier_runners
         self._files.remove_all_except(in_use)
+        self._files.remove_archives_except(self._executions.keys() | in_use)
         self.supervisor.remove_cgroups_except(in_use)
         for execution in self._executions.values():
             if execution.accepted.output_file and execution.finished is None:

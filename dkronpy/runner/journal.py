@@ -90,6 +90,7 @@ class Accepted(msgspec.Struct, frozen=True, tag="accepted", array_like=True):
     nice: int = 0
     keeps_output: bool = False
     """See `Dispatch.keeps_output`."""
+    files_limit: int = 0
 
 
 class Spawned(msgspec.Struct, frozen=True, tag="spawned", array_like=True):

@@ -50,6 +50,10 @@ class LocalExecution:
     timer: asyncio.TimerHandle | None = None
     has_trailing_output: bool = False
     """Whether the main process has ended, but processes that it left behind still have the output open."""
+    is_receiving_files: bool = False
+    """Whether `user_lookup` has begun to move the parents' files into the execution's directory."""
+    packing: asyncio.Task[tuple[int, str]] | None = None
+    """Packs the files that the job has left. The execution is finished after that."""
 
     def __post_init__(self) -> None:
         if self.accepted.keeps_output:
@@ -86,6 +90,10 @@ class LocalExecution:
     @property
     def key(self) -> ExecutionKey:
         return self.accepted.key
+
+    @property
+    def is_over(self) -> bool:
+        return self.finished is not None or self.packing is not None
 
     @property
     def main(self) -> MainProcess | None:

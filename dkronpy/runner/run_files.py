@@ -1,11 +1,13 @@
-"""The files that a `shell` job has while it runs: its script, `$PARENTS_FILE` and `$RETURN_DATA_FILE`.
+"""The files that a `shell` job has while it runs: its script, `$PARENTS_FILE`, `$RETURN_DATA_FILE`, and the
+directories `$RETURN_FILES_DIR` and `$PARENT_FILES_DIR`.
 
-Most executions need nothing but a path for their result: `files/<execution>` in the spool, which only the job creates.
-For the others, that path is a link to a directory with their files. Other users can't enter the spool, so for their
-jobs the directory is in /tmp. It stays the runner's, and only the files belong to the user.
+Most executions need nothing but an empty directory, and a path for their result: `files/<execution>` in the spool,
+which only the job creates. For the others, that path is a link to a directory with their files. Other users can't enter
+the spool, so for their jobs the directory is in /tmp. It stays the runner's, and only the files belong to the user.
 
 The executions of one script share a directory while they overlap, so that a lock on `$0` works as it does in a file."""
 
+import asyncio
 import errno
 import hashlib
 import logging
@@ -19,8 +21,10 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.core.model.nodes.messages import Dispatch
+from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VARIABLE
 from dkronpy.core.options.script import Script
-from dkronpy.runner.directories import read_result_file
+from dkronpy.runner.archives import archive_path, inbox_path, pack
+from dkronpy.runner.directories import delete_directory, read_result_file
 from dkronpy.runner.spool import Spool, spool_name
 from dkronpy.runner.system.mounts import touches_drive
 from dkronpy.runner.system.process import UnixAccount
@@ -31,12 +35,15 @@ _TEMPORARY_DIRECTORIES: Final = ("/tmp", "/var/tmp", "/dev/shm")
 """A container with a read-only file system may only have the last."""
 _USE_SUFFIX: Final = ".used"
 """An execution's file with this suffix keeps the others from deleting the directory."""
+_RETURN_SUFFIX: Final = ".files"
+_PARENTS_SUFFIX: Final = ".parents"
 
 
 class RunFiles:
     """Creates, reads and deletes the files. A `name` is that of an execution in the spool."""
 
     def __init__(self, spool: Spool) -> None:
+        self._spool_dir = spool.path
         self._root = f"{spool.path}/files"
         self._prefix = f"dkron-{spool.id}-"
 
@@ -45,13 +52,44 @@ class RunFiles:
     ) -> tuple[dict[str, str], str]:
         """Return the variables that name the files, and the path of the script. Network `drives` are avoided, because
         they may hang. Raises OSError."""
+        name = spool_name(dispatch.key)
+        account = _other_user(account)
+        if dispatch.parent_files:
+            directory = os.readlink(f"{self._root}/{name}")
+        else:
+            directory = self._claim(dispatch, script, account, drives)
+        variables = {RETURN_FILES_VARIABLE: _make_directory(f"{directory}/{name}{_RETURN_SUFFIX}", account)}
+        if directory == self._root:
+            return variables | {"RETURN_DATA_FILE": f"{directory}/{name}"}, ""
+        variables["RETURN_DATA_FILE"] = _write(f"{directory}/{name}", b"", 0o600, account)
+        if dispatch.parents:
+            variables["PARENTS_FILE"] = _write(f"{directory}/{name}.parents.json", dispatch.parents, 0o400, account)
+            variables[PARENT_FILES_VARIABLE] = f"{directory}/{name}{_PARENTS_SUFFIX}"
+            if not dispatch.parent_files:
+                _make_directory(variables[PARENT_FILES_VARIABLE], account)
+        if script is None:
+            return variables, ""
+        if not os.path.exists(path := f"{directory}/{script.file_name}"):
+            # A full disk or a crash must not leave half a script for the next execution.
+            os.rename(_write(f"{directory}/{name}.script", script.content, 0o500, account), path)
+        return variables, path
+
+    async def receive_parent_files(
+        self, dispatch: Dispatch, script: Script | None, account: UnixAccount | None, drives: Set[str]
+    ) -> None:
+        """Before `create`, take over the files that the agent has fetched. Raises OSError."""
+        name = spool_name(dispatch.key)
+        account = _other_user(account)
+        target = f"{self._claim(dispatch, script, account, drives)}/{name}{_PARENTS_SUFFIX}"
+        await asyncio.to_thread(_hand_over, inbox_path(self._spool_dir, name), target, account)
+
+    def _claim(self, dispatch: Dispatch, script: Script | None, account: UnixAccount | None, drives: Set[str]) -> str:
+        """Return the directory for an execution's files. Raises OSError."""
         if not os.access(self._root, os.F_OK):  # not in the constructor: a runner must also start on a full disk
             os.makedirs(self._root, 0o700, exist_ok=True)
-        name = spool_name(dispatch.key)
-        if account is not None and account.uid == os.geteuid():
-            account = None
         if not (script or dispatch.parents or account):
-            return {"RETURN_DATA_FILE": f"{self._root}/{name}"}, ""
+            return self._root
+        name = spool_name(dispatch.key)
         base = _find_temporary_directory(drives) if account else self._root
         label = _label_script(dispatch.job, script, account) if script else name
         directory = _claim_directory(f"{base}/{self._prefix}{label}")
@@ -62,15 +100,7 @@ class RunFiles:
             raise
         _write(f"{directory}/{name}{_USE_SUFFIX}", b"", 0o400, None)
         os.chmod(directory, 0o711)
-        variables = {"RETURN_DATA_FILE": _write(f"{directory}/{name}", b"", 0o600, account)}
-        if dispatch.parents:
-            variables["PARENTS_FILE"] = _write(f"{directory}/{name}.parents.json", dispatch.parents, 0o400, account)
-        if script is None:
-            return variables, ""
-        if not os.path.exists(path := f"{directory}/{script.file_name}"):
-            # A full disk or a crash must not leave half a script for the next execution.
-            os.rename(_write(f"{directory}/{name}.script", script.content, 0o500, account), path)
-        return variables, path
+        return directory
 
     def exist(self, name: str) -> bool:
         return os.path.lexists(f"{self._root}/{name}")
@@ -79,10 +109,50 @@ class RunFiles:
         """Return what the job has left in `$RETURN_DATA_FILE` as JSON, and any problem with it."""
         return read_result_file(Path(self._find_directory(name) or self._root, name))
 
+    def remove_empty_directories(self, name: str) -> bool:
+        """Return whether the job has left no files, and has none of its parents."""
+        with suppress(OSError):  # the usual case, in one system call
+            os.rmdir(f"{self._root}/{name}{_RETURN_SUFFIX}")
+            return True
+        for path in self._list_directories(name):
+            try:
+                os.rmdir(path)
+            except OSError:
+                return False
+        return True
+
+    def pack(self, name: str, limit: int) -> tuple[int, str]:
+        """Return the size of the archive with the job's files, and any problem. This is too slow for the event loop."""
+        directory = f"{self._find_directory(name) or self._root}/{name}{_RETURN_SUFFIX}"
+        return pack(directory, archive_path(self._spool_dir, name), limit)
+
+    def delete_directories(self, name: str) -> None:
+        """Delete what the job and its parents have left. This may be too slow for the event loop."""
+        for path in map(Path, self._list_directories(name)):
+            if path.is_dir(follow_symlinks=False):
+                delete_directory(path)
+            else:
+                path.unlink()
+
+    def _list_directories(self, name: str) -> list[str]:
+        stem = f"{self._find_directory(name) or self._root}/{name}"
+        return [path for path in (stem + _RETURN_SUFFIX, stem + _PARENTS_SUFFIX) if os.path.lexists(path)]
+
+    def remove_archive(self, name: str) -> None:
+        try:
+            archive_path(self._spool_dir, name).unlink(missing_ok=True)
+        except OSError as error:
+            log.warning("can't delete an execution's files: %s", error)
+
+    def remove_archives_except(self, in_use: Collection[str]) -> None:
+        for path in archive_path(self._spool_dir, "").glob("*"):
+            if path.name not in in_use:
+                self.remove_archive(path.name)
+
     def remove(self, name: str) -> None:
         directory = self._find_directory(name)
         try:
-            os.unlink(f"{self._root}/{name}")
+            Path(self._root, name).unlink(missing_ok=True)
             if directory:
                 _release_directory(directory, name)
         except (OSError, RecursionError) as error:
@@ -91,8 +161,9 @@ class RunFiles:
     def remove_all_except(self, in_use: Collection[str]) -> None:
         """Delete what dead runners have left behind."""
         with suppress(FileNotFoundError):
-            for name in os.listdir(self._root):
+            for name in {entry.removesuffix(_RETURN_SUFFIX) for entry in os.listdir(self._root)}:
                 if name not in in_use and not name.startswith(self._prefix):
+                    self.delete_directories(name)
                     self.remove(name)
 
     def _find_directory(self, name: str) -> str:
@@ -143,6 +214,29 @@ def _release_directory(directory: str, name: str) -> None:
         return
     for file in own:
         os.unlink(f"{directory}/{file}")
+
+
+def _other_user(account: UnixAccount | None) -> UnixAccount | None:
+    return None if account is None or account.uid == os.geteuid() else account
+
+
+def _make_directory(path: str, account: UnixAccount | None) -> str:
+    os.mkdir(path, 0o700)
+    if account is not None:
+        os.chown(path, account.uid, account.gid)
+    return path
+
+
+def _hand_over(source: Path, target: str, account: UnixAccount | None) -> None:
+    """Move a directory of the runner's, and give all of it to the job's user."""
+    os.mkdir(target, 0o700)  # Nobody else may look in while it is copied.
+    for child in list(source.iterdir()):
+        shutil.move(child, target)
+    source.rmdir()
+    if account is not None:
+        for directory, _, names in os.walk(target, topdown=False):  # The user can only enter once all is done.
+            for path in (*(f"{directory}/{name}" for name in names), directory):
+                os.chown(path, account.uid, account.gid)
 
 
 def _write(path: str, content: bytes, mode: int, account: UnixAccount | None) -> str:

@@ -18,6 +18,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VARIABLE, find_file_options
 from dkronpy.core.options.executors import HostedConfig
 from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS, ProcessLimits
 from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig
@@ -91,6 +92,15 @@ class Launcher:
         inherited |= merge_job_variables(config, dispatch)
         return login._replace(file_variables=await read_env_file(config, login.account, inherited))
 
+    async def receive_parent_files(self, config: ShellConfig, dispatch: Dispatch, login: JobUser) -> None:
+        """Raises NotStartedError."""
+        try:
+            await self._files.receive_parent_files(
+                dispatch, config.script, login.account, self._mounts.network_drives()
+            )
+        except OSError as error:
+            raise NotStartedError(f"{PARENT_FILES_VARIABLE} can't be written: {error.strerror or error}") from error
+
     def _inherited_env(self, config: ShellConfig, login: JobUser) -> Mapping[str, str]:
         if config.clean_env:
             return {"PATH": self._base_env.get("PATH") or "/usr/bin:/bin"}
@@ -162,6 +172,8 @@ class Launcher:
                 raise NotStartedError(f"script: can't be written to a file: {error.strerror}") from error
             if dispatch.parents:
                 raise NotStartedError(f"PARENTS_FILE can't be written: {error.strerror}") from error
+            if find_file_options(dispatch.config):
+                raise NotStartedError(f"{RETURN_FILES_VARIABLE} can't be created: {error.strerror}") from error
             log.warning("a run of %s gets no RETURN_DATA_FILE or PARENTS_FILE: %s", dispatch.job, error)
             return {}, ""
 

@@ -30,6 +30,7 @@ log = logging.getLogger(__name__)
 #     runner.died  why the last runner died, until the next one has started
 #     out/<execution>/<offset>   an execution's output, starting at this byte
 #     files/       the scripts and results of running executions, see `run_files.py`
+#     archives/    the files that executions have left, and inbox/ those of their parents, see `archives.py`
 #
 # Each runner also has a slot, see `dkronpy.runner.slots`.
 #

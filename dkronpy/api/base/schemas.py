@@ -200,10 +200,11 @@ class ParentRunSchema(msgspec.Struct, frozen=True, gc=False):
     group: Int64
     run_id: RunId
     finished_at: Timestamp | None
+    has_files: bool
 
 
 def describe_parent_runs(runs: Iterable[ParentRun]) -> list[ParentRunSchema]:
-    return [ParentRunSchema(run.job, run.group, str(run.group), time_or_null(run.at)) for run in runs]
+    return [ParentRunSchema(run.job, run.group, str(run.group), time_or_null(run.at), bool(run.files)) for run in runs]
 
 
 class DeclinedSchema(msgspec.Struct, frozen=True, gc=False):
@@ -281,6 +282,8 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     unknown, or if that one has less than about 40 MB."""
     return_data: msgspec.Raw | None
     """The content of the run's return_data.json or return_data.yaml; null if there is none."""
+    has_files: bool
+    """Whether it has left files in `$RETURN_FILES_DIR`."""
     check: CheckResult
     last_fire_time: Timestamp | None
     """The last of the fires that this record stands for."""
@@ -358,6 +361,7 @@ def describe_execution(execution: Execution, output: StoredOutput | None, with_o
         output_sha256=execution.output_sha256,
         cpu_seconds=None if execution.usage is None else seconds_or_null(execution.usage.cpu),
         max_memory=None if execution.usage is None else execution.usage.max_memory,
+        has_files=execution.files_size > 0,
         check=execution.check,
         return_data=msgspec.Raw(execution.return_data.encode()) if execution.return_data else None,
         last_fire_time=time_or_null(execution.last),

@@ -320,9 +320,10 @@ async def validate_jobs(
     only name these `calendars`, `channels`, `secrets` and `groups`; None stands for any. Raises SpecError."""
     now = context.services.now()
     validate = partial(validation.validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets)
+    keeps_files = context.services.history.keeps_files
 
     def check(data: object, old: Job | None) -> Job:
-        return visibility.mark_private_parents(validate(data, old=old, groups=groups))
+        return visibility.mark_private_parents(validate(data, old=old, groups=groups, keeps_files=keeps_files))
 
     renames = apply_plan.RequestedRenames(documents, context.services.mirror, visibility)
     checked: dict[str, JobPlan] = {}

@@ -17,6 +17,7 @@ from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
 from dkronpy.core.model.references import may_have_references, unknown_channel_message
+from dkronpy.core.model.runs.files import NO_FILES_IN_STORE, find_file_options
 from dkronpy.core.options import executors
 from dkronpy.core.options.dkron_compat import amend_command
 from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
@@ -71,13 +72,14 @@ def validate_job(
     dkron_notes: list[tuple[str, str]] | None = None,
     foreign: bool = False,
     unchecked: Container[str] = (),
+    keeps_files: bool = True,
 ) -> Job:
     """Return the job that a decoded JSON object describes. Raises SpecError with every problem.
 
     `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
     and it supplies a missing field `shadow` and the values for placeholders of secrets. If `calendars`, `channels`,
     `groups` or `secrets` are given, the job may only name these. `parents` returns the errors in the job's parents. The
-    options in `unchecked` may have any text.
+    options in `unchecked` may have any text. `keeps_files` says whether the history can keep the files of runs.
 
     With `dkron_notes`, a request that Dkron would accept is amended, and the amendments are added to that list. Then
     only the processors of packages must be valid, and the executor only if the job has options for it. When `restoring`
@@ -100,6 +102,8 @@ def validate_job(
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
         yield from _executor_errors(job, old, tolerant=tolerant, restoring=restoring, foreign=foreign)
+        if not restoring:
+            yield from _file_errors(job, old, keeps_files=keeps_files)
         if too_slow := find_budget_errors(job, old, restoring=restoring):
             yield from too_slow
             return
@@ -166,6 +170,16 @@ def _executor_errors(
     if not foreign:
         mistakes += find_text_mistakes(job.executor, config)
     return [(field, message) for field, message in mistakes if field not in job.intended]
+
+
+def _file_errors(job: Job, old: Job | None, *, keeps_files: bool) -> Iterator[tuple[str, str]]:
+    if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
+        return
+    for option in find_file_options(job.executor_config):
+        if job.executor != "shell":
+            yield f"executor_config.{option}", f"the executor {job.executor} can't leave or get files: use shell"
+        elif not keeps_files:
+            yield f"executor_config.{option}", NO_FILES_IN_STORE
 
 
 def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:

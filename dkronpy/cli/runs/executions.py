@@ -13,7 +13,7 @@ from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
 from dkronpy.cli.base.output import Column, Detail, Listing, format_cell, format_pairs, state_style
 from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_pairs, add_repeatable, add_time
 from dkronpy.cli.base.terminal import format_elapsed, format_seconds, format_time
-from dkronpy.cli.runs import logs, stats
+from dkronpy.cli.runs import files, logs, stats
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
@@ -54,6 +54,7 @@ def add_commands(commands: CommandParser) -> None:
     tail.details = "Without JOB, shows the output of all executions, including those that start later, until Ctrl-C."
     tail.examples = ["dkron execution tail backup", "dkron execution tail"]
     tail.add_argument("job", metavar="JOB", nargs="?", default="")
+    files.add_command_to(group)
     stats.add_command_to(group)
 
 

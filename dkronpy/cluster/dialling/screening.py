@@ -12,6 +12,7 @@ from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED_BYTES
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory, ToLeader
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.files import MAX_PART_BYTES
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.core.options.executors import known_executors
 from dkronpy.core.options.options import PluginDescription
@@ -46,6 +47,10 @@ def screen(node: str, message: ToLeader) -> ToLeader:
             _check(node, key, offset, waiting)
             _require(len(data) <= _MAX_OUTPUT_BYTES)
             return message
+        case messages.ArchiveRequest(key, offset, data, _, size):
+            _check(node, key, offset, size)
+            _require(len(data) + size <= MAX_PART_BYTES)
+            return message  # The leader checks whose files these are.
         case messages.DispatchRejected(key, reason):
             _check(node, key)
             return replace(message, reason=_cut(reason))
@@ -74,7 +79,7 @@ def _cut(text: str) -> str:
 
 def _screen_result(node: str, result: ExecutionEnded) -> ExecutionEnded:
     usage = () if result.usage is None else (result.usage.cpu, result.usage.max_memory)
-    _check(node, result.key, result.started, result.finished, result.size, result.tail_start, *usage)
+    _check(node, result.key, result.started, result.finished, result.size, result.tail_start, result.files_size, *usage)
     _require(result.state in _RESULTS and abs(result.exit_code or 0) <= _MAX_SMALL_NUMBER)
     _require(len(result.tail) <= _MAX_OUTPUT_BYTES)
     _require(len(result.marks) <= _MAX_MARKS_BYTES)

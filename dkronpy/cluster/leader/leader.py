@@ -13,6 +13,7 @@ from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
 from dkronpy.cluster.leader.commit import Committer
 from dkronpy.cluster.leader.connections import ExecutorSync
+from dkronpy.cluster.leader.file_requests import FileRequests
 from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.cluster.leader.maintenance import DeletionQueue
 from dkronpy.cluster.leader.renames import Renamer, plan_last_step
@@ -87,6 +88,7 @@ class Leader:
             lambda job: any(rename.new == job for rename in resources.mirror.open_renames.values()),
             self._may_be_deleted,
         )
+        self._files = FileRequests(resources, scheduler, self._wake.set)
         self.sessions = NodeSessions(
             epoch.value,
             scheduler.inbox,
@@ -97,6 +99,7 @@ class Leader:
             started=self._on_started,
             secret=resources.catalog.secrets.read_value,
             renames=resources.mirror.past_renames,
+            file_requested=self._files.add,
         )
         scheduler.nodes.spools = self.sessions.spools
         scheduler.purges.ephemeral_retention = resources.settings().retention_ephemeral
@@ -158,7 +161,7 @@ class Leader:
         log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self._scheduler.epoch})
         try:
             async with asyncio.TaskGroup() as group:
-                workers = (self._history, self._statistics, self._deletions, *self._tasks, self._executors)
+                workers = (self._history, self._files, self._statistics, self._deletions, *self._tasks, self._executors)
                 tasks = [start_critical_task(group, worker.run(), worker.run.__qualname__) for worker in workers]
                 for check in (self._check_nodes, self._check_mirror):
                     checking = run_periodically(check, CHECK_INTERVAL_SECONDS)
@@ -255,7 +258,8 @@ class Leader:
         """Carry out a committed step that was planned with these sessions."""
         if step.decided:
             self._last_decision_at = asyncio.get_running_loop().time()
-        self.sessions.send_dispatches([self._with_larger_spool(dispatch) for dispatch in step.dispatches], sessions)
+        dispatches = [self._with_larger_spool(each) for each in step.dispatches if self._files.admit(each.dispatch)]
+        self.sessions.send_dispatches(dispatches, sessions)
         self.sessions.send_kills(step.kills)
         for execution, report in (*step.results, *step.repeated_results):
             self._history.add_result(execution, report)

@@ -18,7 +18,7 @@ from dkronpy.cluster.leader.output_backlogs import OutputBacklogs
 from dkronpy.cluster.rpc.channel import ClockOffset, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes import messages
-from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.member import PROTOCOL_LEVEL, Member
 from dkronpy.core.model.nodes.messages import Attach, Dispatch, ExecutionEnded, ExecutionKey, Inventory, ToLeader
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.options import hidden_options
@@ -153,6 +153,7 @@ class NodeSessions:
         started: Callable[[messages.ExecutionStarted], None],
         secret: Callable[[str], str],
         renames: Sequence[Rename] = (),
+        file_requested: Callable[[NodeSession, messages.ArchiveRequest], None] = lambda *_: None,
     ) -> None:
         self.epoch = epoch.epoch
         self.spools: dict[str, str] = {}
@@ -171,6 +172,7 @@ class NodeSessions:
         self._holds_lease = holds_lease
         self._wake = wake
         self._on_started = started
+        self._on_file_request = file_requested
         self._secret = secret
         self._renames = renames
         """The latest inventory of each node, without its executions."""
@@ -188,7 +190,7 @@ class NodeSessions:
 
     def attach[S: NodeSession](self, node: str, connect: Callable[[Attach], S]) -> S:
         """Begin a session with a node. `connect` opens it, and its exceptions pass through."""
-        session = connect(Attach(f"{self.epoch}-{node}-{self._now()}", self.epoch, self._leader))
+        session = connect(Attach(f"{self.epoch}-{node}-{self._now()}", self.epoch, self._leader, None, PROTOCOL_LEVEL))
         self._forget(node)
         self._open[node] = session
         self._results[node] = HeldResults(self._deliver_result)
@@ -277,6 +279,9 @@ class NodeSessions:
                 self.node_requests.on_session_start(session.node, session.send)
             case messages.MigrationResponsePart() | messages.MigrationRequestFailed():
                 self.node_requests.receive(session.node, message)
+                return
+            case messages.ArchiveRequest():
+                self._on_file_request(session, message)
                 return
             case messages.LeaseRequest(at):
                 self._lease_requests[session.node] = at

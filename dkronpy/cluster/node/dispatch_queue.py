@@ -5,7 +5,7 @@ import asyncio
 import hashlib
 import logging
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,6 +18,7 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded, ExecutionKey
 from dkronpy.core.model.runs.common_cause import find_common_cause
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.files import FilesError
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
@@ -41,10 +42,12 @@ class DispatchQueue:
     _has_lease: Callable[[], bool]
     _now: Callable[[], TimeNs]
     _trigger_dir: Path | None
+    _fetch_files: Callable[[Dispatch], Awaitable[None]]
+    """Gets the files of a dispatch's parents. Raises FilesError."""
 
     def __post_init__(self) -> None:
         self._checks: dict[ExecutionKey, asyncio.Task[None]] = {}
-        """The dispatches that are being checked against the limits."""
+        """The dispatches that are being checked against the limits, or wait for their parents' files."""
         self._queue: OrderedDict[ExecutionKey, Dispatch] = OrderedDict()
         self._wake = asyncio.Event()
 
@@ -54,7 +57,7 @@ class DispatchQueue:
             dispatch = msgspec.structs.replace(dispatch, job_user=limits.job_user)
         if refusal := limits.job_user_refusal(dispatch.config.get("su", "") if dispatch.executor == "shell" else ""):
             self._enqueue(dispatch, refusal)
-        elif not needs_inspection(dispatch, limits):
+        elif not (dispatch.parent_files or needs_inspection(dispatch, limits)):
             self._enqueue(dispatch, limits.executor_refusal(dispatch.executor))
         elif dispatch.key not in self._checks:
             self._checks[dispatch.key] = asyncio.create_task(self._check(dispatch, limits), name="a dispatch's check")
@@ -81,7 +84,17 @@ class DispatchQueue:
         return True
 
     async def _check(self, dispatch: Dispatch, limits: NodeLimits) -> None:
-        reason = await check_limits(dispatch, limits)
+        if needs_inspection(dispatch, limits):
+            reason = await check_limits(dispatch, limits)
+        else:
+            reason = limits.executor_refusal(dispatch.executor)
+        if dispatch.parent_files and not reason:
+            try:
+                await self._fetch_files(dispatch)
+            except FilesError as error:
+                del self._checks[dispatch.key]
+                self._fail(dispatch.key, str(error), unable=isinstance(error.__cause__, OSError))
+                return
         del self._checks[dispatch.key]
         self._enqueue(dispatch if reason else limit_parent_variables(dispatch, limits), reason)
 

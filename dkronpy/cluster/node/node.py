@@ -14,7 +14,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from dkronpy.cluster.node.dispatch_queue import DispatchQueue
+from dkronpy.cluster.node.file_transfers import FileTransfers
 from dkronpy.cluster.node.migration_requests import MigrationRequestHandler
 from dkronpy.cluster.node.recent_deaths import RecentRunnerDeaths
 from dkronpy.cluster.node.reporter import ExecutionReporter
@@ -73,7 +76,8 @@ class Node:
         self._lease_end = 0
         self._reporter = ExecutionReporter(self._send, lambda: self._send_to_leader is not None, lambda: self._client)
         self._executions = self._reporter.executions  # The reporter never replaces this dictionary.
-        self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir)
+        self._files = FileTransfers(spool_dir, self._send, self._reporter.on_event)
+        self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir, self._files.download)
         self._kills: list[tuple[float, messages.ExecutionKey, bool]] = []
         """The start time, key and `force` of each kill that has just arrived."""
         self._runner_lost = asyncio.Event()
@@ -120,8 +124,21 @@ class Node:
 
     async def _connect(self) -> None:
         self._runner_lost.clear()
-        self._runner = await RunnerClient.connect(self._spool_dir, self._reporter.on_event, self._runner_lost.set)
-        self._reporter.load(self._runner.initial_executions)
+        self._runner = await RunnerClient.connect(self._spool_dir, self._on_event, self._runner_lost.set)
+        self._reporter.load([self._hold_for_files(status) for status in self._runner.initial_executions])
+
+    def _on_event(self, event: messages.ExecutionStarted | messages.OutputGrew | messages.ExecutionEnded) -> None:
+        if isinstance(event, messages.ExecutionEnded) and event.files_size:
+            self._files.upload(event)
+        else:
+            self._reporter.on_event(event)
+
+    def _hold_for_files(self, status: messages.ExecutionStatus) -> messages.ExecutionStatus:
+        """Let an execution count as running until the history has its files."""
+        if status.ended is None or not status.ended.files_size:
+            return status
+        self._files.upload(status.ended)
+        return replace(status, ended=None)
 
     async def run(self) -> None:
         """Start dispatches and acknowledge stored executions until cancelled. Replace the runner when it is gone."""
@@ -176,6 +193,7 @@ class Node:
     async def close(self) -> None:
         """Send the last acknowledgements and disconnect. The runner ends once it has no executions left."""
         await self._migration_requests.close()
+        await self._files.close()
         if self._runner is not None:
             await self._reporter.flush_acks()
             await self._runner.close()
@@ -210,6 +228,7 @@ class Node:
         self._on_session_end = on_end
         self._send_inventory()
         self._request_lease()
+        self._files.on_session_start(message.protocol_level)
 
     def detach(self, session: str) -> None:
         """End this session, unless another one has replaced it."""
@@ -223,6 +242,7 @@ class Node:
         self._lease_end = 0
         self._dispatches.clear()
         self._migration_requests.cancel_all()
+        self._files.on_session_end()
         if on_end is not None:
             on_end()
 
@@ -267,6 +287,7 @@ class Node:
                     else:
                         self._dispatches.add(dispatch, self._limits())
             case messages.KillExecution(key, force):
+                self._files.kill_upload(key)
                 if not self._dispatches.kill_if_waiting(key) and key in self._executions:
                     if not self._kills:
                         asyncio.get_running_loop().call_soon(self._send_kills)
@@ -275,6 +296,8 @@ class Node:
                 self._reporter.on_output_stored(key, offset, limit)
             case messages.ResultsStored(keys):
                 self._reporter.on_results_stored(keys)
+            case messages.ArchiveResponse():
+                self._files.receive(message)
             case messages.MigrationRequestPart():
                 self._migration_requests.receive(message)
             case Attach():

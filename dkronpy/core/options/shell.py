@@ -29,6 +29,7 @@ from dkronpy.core.values.words import split_shell_words
 SHELL_ARGV: Final = ("/bin/sh", "-c")
 """The arguments that precede the command if the option `shell` is true."""
 _MAX_ARG_BYTES: Final = 131_071  # bytes: Linux' MAX_ARG_STRLEN less the closing NUL
+DEFAULT_FILES_LIMIT_BYTES: Final = 100 << 20
 _ACCOUNT_PATTERN: Final = re.compile(r"[^\s:\0]+")
 
 
@@ -64,6 +65,7 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
     script: Script | None = None
     """With a script, `argv` is its interpreter."""
     env_file: str = ""
+    files_limit: int = DEFAULT_FILES_LIMIT_BYTES
     limits: ProcessLimits = NO_PROCESS_LIMITS
 
 
@@ -93,6 +95,11 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
         reader.add_problem("output_file", "needs run_dir, where the file is: set run_dir to true")
     reader.raise_problems()
     return parsed
+
+
+def read_files_limit(config: Mapping[str, str]) -> int:
+    """Return how many bytes of files an execution may leave, or 0 for any amount."""
+    return OptionReader("executor_config", config).read("files_limit", parse_bytes, DEFAULT_FILES_LIMIT_BYTES)
 
 
 def _validate_argument(text: str) -> str:
@@ -138,6 +145,7 @@ _SHELL_OPTIONS: Final[dict[str, tuple[str, Callable[[str], Any]]]] = {
     "payload": ("payload", _decode_base64),
     "timeout": ("timeout", parse_duration),
     "mem_limit": ("memory", parse_bytes),
+    "files_limit": ("files_limit", parse_bytes),
     "kill_grace": ("grace", parse_duration),
     **{flag: (flag, parse_boolean) for flag in _FLAGS},
 }
@@ -180,6 +188,12 @@ SHELL_DESCRIPTION: Final = PluginDescription(
             "mem_limit",
             OptionType.SIZE,
             "The memory limit for all of the run's processes together. A run that exceeds it is killed.",
+        ),
+        PluginOption(
+            "files_limit",
+            OptionType.SIZE,
+            "How much a run may leave in $RETURN_FILES_DIR. A run that leaves more fails.",
+            default="100MB",
         ),
         PluginOption("cpu_limit", OptionType.NUMBER, "How many CPUs the run may use, such as 0.5. Needs a cgroup."),
         PluginOption("max_processes", OptionType.INTEGER, "The most processes and threads of a run. Needs a cgroup."),

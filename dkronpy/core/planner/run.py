@@ -192,7 +192,7 @@ class Run:
 
     def node_results(self) -> list[NodeResult]:
         """Return the result on each node, sorted by node. For a rerun, that includes the nodes that it left out."""
-        own = [NodeResult(each.node, each.success, each.return_data) for each in self.last_attempts() if each.node]
+        own = [NodeResult(e.node, e.success, e.return_data, e.archive) for e in self.last_attempts() if e.node]
         return sorted((*own, *(() if self.origin is None else self.origin.kept)), key=lambda result: result.node)
 
     def was_retried(self, execution: Execution) -> bool:

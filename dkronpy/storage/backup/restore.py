@@ -12,6 +12,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Pause
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.backup.credentials import credential_kinds, is_same_cluster, merge_credentials, read_values
@@ -195,7 +196,7 @@ async def _write_history(path: Path, history: History, keys: Keys, progress: Cal
         match line:
             case BackupExecution(execution):
                 executions.append(execution)
-            case BackupOutput(chunk):
+            case BackupOutput(chunk) if history.keeps_files or not is_archive_key(chunk.key):
                 chunks.append(chunk)
                 size += len(chunk.data)
             case BackupStatistics(job_statistics):

@@ -5,17 +5,22 @@ servers that each keep a copy of the history replicate it by sending these value
 change."""
 
 from collections.abc import Awaitable, Callable, Sequence
+from itertools import batched
 
 import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, replace_output, store_chunks
 from dkronpy.storage.history.recording import merge_neighbours, remove_executions, write_executions
 from dkronpy.storage.history.tables import Tables
+
+_PIECES_PER_COPY = 16
+"""A long output or an archive of files must not be in memory at once."""
 
 
 class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
@@ -83,9 +88,12 @@ class MoveRuns(msgspec.Struct, frozen=True, tag="move"):
     job: str
 
     async def apply(self, tables: Tables) -> None:
-        for key, last in (await tables.last_extents(self.keys)).items():
-            chunks = [OutputChunk(self.job, *key[1:], *piece) for piece in await tables.pieces(key, 0, last.end)]
-            await store_chunks(tables, chunks, lambda _: MAX_OUTPUT_LIMIT_BYTES)
+        for key, last in (await tables.last_extents([*self.keys, *map(archive_key, self.keys)])).items():
+            extents = await tables.extents(key, 0, last.end)
+            for batch in batched(extents, _PIECES_PER_COPY, strict=False):
+                pieces = await tables.pieces(key, batch[0].start, batch[-1].end)
+                chunks = [OutputChunk(self.job, *key[1:], *piece) for piece in pieces]
+                await store_chunks(tables, chunks, lambda _: MAX_OUTPUT_LIMIT_BYTES)
         moved = [
             msgspec.structs.replace(one, job=self.job) for one in (await tables.get_executions(self.keys)).values()
         ]

@@ -257,6 +257,9 @@ class History(ABC):
     audit_log: AuditLog | None = None
     """The audit log, or None if this backend leaves all audit events in the key-value store."""
 
+    keeps_files = False
+    """Whether this backend takes the archives of `core/model/runs/files.py` as chunks of output."""
+
     has_local_index = False
     """Whether each server maintains its own text search index. Otherwise the leader maintains the only index."""
 

@@ -39,6 +39,7 @@ from dkronpy.storage.history.contract import (
 from dkronpy.storage.history.output import (
     MAX_OUTPUT_LIMIT_BYTES,
     REPLACEMENT_SHIFT_BYTES,
+    limit_of,
     read_output,
     read_tails,
     replacement_shift,
@@ -214,6 +215,8 @@ async def _read_by_job(
 
 
 class DatabaseHistory(History):
+    keeps_files = True
+
     def __init__(self, output_limit: OutputLimit) -> None:
         self._output_limit = output_limit
         self._pruner = Pruner(self._read_for_pruning, self._apply_changes)
@@ -296,7 +299,9 @@ class DatabaseHistory(History):
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         key = (job, group, attempt, node)
-        return await self._read(lambda tables: read_output(tables, key, offset, limit, self.output_limit(job)))
+        return await self._read(
+            lambda tables: read_output(tables, key, offset, limit, limit_of(key, self.output_limit))
+        )
 
     async def read_tails(self, keys: Collection[ExecutionKey], *, tail: int) -> dict[ExecutionKey, StoredOutput]:
         lengths = {key: min(tail, self.output_limit(key[0])) for key in keys}

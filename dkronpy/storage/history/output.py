@@ -7,6 +7,7 @@ from typing import Final
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES, head_bytes
 from dkronpy.core.model.runs.execution import OutputChunk
+from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.storage.history.contract import OutputLimit, StoredOutput
 from dkronpy.storage.history.tables import Piece, Tables
 
@@ -91,13 +92,18 @@ _MAX_APPENDED_PIECE_BYTES = 16_384
 """Chunks are appended to the last piece up to this size. That keeps the rows few, and the rewrite of a row cheap."""
 
 
+def limit_of(key: ExecutionKey, limit: OutputLimit) -> int:
+    """Return how many last bytes are kept under a key. An archive of files is never cut."""
+    return MAX_OUTPUT_LIMIT_BYTES if is_archive_key(key) else limit(key[0])
+
+
 async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: OutputLimit) -> None:
     """Add chunks without changing stored bytes, and delete the pieces that `limit(job)` doesn't keep."""
     outputs: dict[ExecutionKey, OutputSegments] = {}
     for chunk in chunks:
         key = chunk.key
         if chunk.data:
-            outputs[key] = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, limit(chunk.job))
+            outputs[key] = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, limit_of(key, limit))
     # An output that starts here at offset 0 is probably new.
     first = [
         (key, *piece)
@@ -116,7 +122,7 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
         tail = last.get(key)
         size = tail.end if tail else 0
         new_size = max(size, end_offset(segments))
-        for start, kept_data in _split_into_pieces(_keep(segments, new_size, limit(key[0]))):
+        for start, kept_data in _split_into_pieces(_keep(segments, new_size, limit_of(key, limit))):
             if tail and start == size and tail.length + len(kept_data) <= _MAX_APPENDED_PIECE_BYTES:
                 await tables.append(key, tail.start, kept_data)
             elif start >= size:
@@ -125,7 +131,7 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
                 end = start + len(kept_data)
                 gaps = _find_gaps(await tables.extents(key, start, end), start, end)
                 new += [(key, begin, kept_data[begin - start : stop - start]) for begin, stop in gaps]
-        cuts[key] = _find_cut(new_size, limit(key[0]))
+        cuts[key] = _find_cut(new_size, limit_of(key, limit))
     if new:
         await tables.insert_pieces(new)
     for key, (begin, end) in cuts.items():

@@ -79,7 +79,7 @@ class Tables(ABC):
 
     @abstractmethod
     async def remove(self, keys: Sequence[ExecutionKey]) -> None:
-        """Delete executions and their output."""
+        """Delete executions with their output and files."""
 
     @abstractmethod
     async def read_page(self, query: ExecutionQuery, after: PagePosition | None, limit: int) -> list[Execution]:
@@ -222,7 +222,7 @@ class Tables(ABC):
     @abstractmethod
     async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
         """Return the newest group that no longer fits: its output and that of all newer groups exceed `size` bytes,
-        counting at most `limit` for each execution. The newest group with output always fits."""
+        counting at most `limit` for each execution, and all files. The newest group with output always fits."""
 
     @abstractmethod
     async def unmerged_groups(self, job: str, above: int) -> list[int]:

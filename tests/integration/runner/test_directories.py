@@ -50,7 +50,7 @@ async def test_a_run_has_its_own_directory_and_a_clean_environment(agent: Agent)
     )
     assert env["BUILD_TAG"] == "dsari-My Job-5-1-n/1"
     assert set(env) - {"SHLVL", "_", "OLDPWD", "DKRON_RUN"} == {
-        "RETURN_DATA_FILE",
+        *("RETURN_DATA_FILE", "RETURN_FILES_DIR"),
         *("CI", "PWD", "RUN_DIR", "JOB_DIR", "DATA_DIR", "JOB_NAME", "HOME", "LOGNAME", "PATH"),
         *("BUILD_NUMBER", "BUILD_ID", "BUILD_URL", "BUILD_TAG", "NODE_NAME", "JENKINS_URL", "EXECUTOR_NUMBER"),
         "WORKSPACE",

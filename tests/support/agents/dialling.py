@@ -51,6 +51,7 @@ def list_reports(key: messages.ExecutionKey, own: messages.ExecutionKey) -> list
         messages.ExecutionStarted(key, 1),
         result,
         messages.OutputPart(key, 0, b"forged"),
+        messages.ArchiveRequest(key, 0, b"forged"),
         messages.DispatchRejected(key, "forged"),
         messages.Inventory("spool", (messages.ExecutionStatus(key, 1, 0),)),
         messages.Inventory("spool", (messages.ExecutionStatus(own, 1, 0, result),)),

@@ -293,6 +293,7 @@ CALLER = {
 PING = {"job_name": "backup", "path": "/v1/ping/4f0c", "url": "https://cron.example.com/v1/ping/4f0c"}
 PAUSE = {"paused": True, "since": "2026-11-21T12:00:00Z", "reason": "moving", "by": "ops"}
 ID = "1795139400000000000-2-n1"
+FILE = {"job_name": "backup", "execution_id": ID, "name": "rows.csv", "size": 409_000, "sha256": "5e" * 32}
 TRIGGER = {"job_name": "backup", "group": 5, "at": "2026-11-21T12:30:00Z"}
 SECRET = {
     "name": "db",
@@ -348,6 +349,7 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
         ("backup", ID),
         {("POST", f"/v1/jobs/backup/executions/{ID}/kill"): {"id": ID, "state": "running"}},
     ),
+    "execution files": (("backup", ID), {("GET", f"/v1/jobs/backup/executions/{ID}/files"): [FILE]}),
     "execution stats": ((), {("GET", "/v1/stats/jobs"): STATS}),
     "executor list": ((), {("GET", "/v1/executors"): EXECUTORS}),
     "executor show": (("ping",), {("GET", "/v1/executors/ping"): EXECUTORS[0]}),

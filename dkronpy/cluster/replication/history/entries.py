@@ -11,6 +11,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.cut_output import head_bytes
+from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.storage.history.changes import HistoryChange, WriteRuns
 from dkronpy.storage.history.contract import HistoryError, HistoryRejectedError
 from dkronpy.storage.store.contract import MAX_COMMIT_BYTES
@@ -106,6 +107,8 @@ def drop_truncated_chunks(runs: WriteRuns) -> WriteRuns:
     kept = [
         chunk
         for chunk, key, end in chunks
-        if chunk.offset < head_bytes(runs.limits[chunk.job]) or end > ends[key] - runs.limits[chunk.job]
+        if chunk.offset < head_bytes(runs.limits[chunk.job])
+        or end > ends[key] - runs.limits[chunk.job]
+        or is_archive_key(key)
     ]
     return WriteRuns(runs.executions, kept, runs.limits)

@@ -12,6 +12,7 @@ from dkronpy.cluster.replication.history.blobs import BlobError
 from dkronpy.cluster.replication.history.entries import MAX_PART_BYTES, BatchPart, encode, encode_change, split_batch
 from dkronpy.cluster.replication.history.follower import LogFollower
 from dkronpy.cluster.replication.history.replica_file import ChangeResult
+from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.storage.history.changes import HistoryChange, WriteRuns
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError
 from dkronpy.storage.store.contract import StoreError, StoreFullError
@@ -31,6 +32,7 @@ class _PendingWrite:
 
     changes: Sequence[bytes]
     output_bytes: int
+    has_files: bool
     future: asyncio.Future[Sequence[int | None]]
 
 
@@ -51,8 +53,10 @@ class HistoryLogWriter:
         if self._stopped:
             raise HistoryError("the history no longer takes writes")
         future: asyncio.Future[Sequence[int | None]] = asyncio.get_running_loop().create_future()
-        output_bytes = sum(len(chunk.data) for runs in changes if isinstance(runs, WriteRuns) for chunk in runs.chunks)
-        self._pending.append(_PendingWrite([encode_change(change) for change in changes], output_bytes, future))
+        chunks = [chunk for runs in changes if isinstance(runs, WriteRuns) for chunk in runs.chunks]
+        output_bytes = sum(len(chunk.data) for chunk in chunks)
+        has_files = any(is_archive_key(chunk.key) for chunk in chunks)
+        self._pending.append(_PendingWrite([*map(encode_change, changes)], output_bytes, has_files, future))
         self._wake.set()
         return await future
 
@@ -83,7 +87,7 @@ class HistoryLogWriter:
         size = 0
         for pending in self._pending:
             size += sum(map(len, pending.changes))
-            if batch and size > MAX_PART_BYTES:
+            if batch and (size > MAX_PART_BYTES or pending.has_files != batch[0].has_files):
                 break
             batch.append(pending)
         return batch
@@ -92,8 +96,15 @@ class HistoryLogWriter:
         while self._pending:
             _resolve(self._pending.popleft().future, [error])
 
-    async def _write_batch(self, batch: Sequence[_PendingWrite]) -> Sequence[ChangeResult]:
+    async def _write_batch(self, batch: Sequence[_PendingWrite]) -> Sequence[ChangeResult | HistoryError]:
         changes = [change for pending in batch for change in pending.changes]
+        if batch[0].has_files:  # They never go through the store. They wait, and the writes behind them don't.
+            try:
+                if self._follower.blobs.has_old_peers():
+                    raise BlobError("a server runs 0.4.0")
+                return await self._write_parts(changes, as_blobs=True)
+            except BlobError as error:
+                return [HistoryError(f"can't replicate files: {error}")] * len(changes)
         is_large = sum(pending.output_bytes for pending in batch) > MAX_OUTPUT_BYTES_IN_STORE
         if is_large and not self._follower.blobs.has_old_peers():
             try:

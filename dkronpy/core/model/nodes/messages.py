@@ -9,7 +9,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
-from dkronpy.core.model.runs.execution import ExecutionState, Usage
+from dkronpy.core.model.runs.execution import Archive, ExecutionState, Usage
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.environment import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -47,6 +47,8 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
     """The user of a process without `su`, unless that is the agent's own. The node sets it, not the leader."""
     keeps_output: bool = False
     """Whether the job must wait if it prints faster than the history stores. Otherwise the node drops older output."""
+    parent_files: tuple[tuple[str, Archive], ...] = ()
+    """The files that the node has to fetch first, each with the name of the parent."""
 
     @property
     def key(self) -> ExecutionKey:
@@ -102,6 +104,8 @@ class ExecutionEnded(msgspec.Struct, frozen=True, gc=False, tag="ended", array_l
     """When the lines of the output were written, as encoded `OutputMarks`. Empty if that is unknown."""
     unable: bool = False
     """Whether a fault of the node, such as a full disk, has kept the execution from starting."""
+    files_size: int = 0
+    """The size of the archive with the job's files, or 0. The leader only gets the result once it has stored them."""
 
     @property
     def was_declined(self) -> bool:
@@ -140,6 +144,7 @@ class Attach(msgspec.Struct, frozen=True, tag="attach", array_like=True):
     leader: str
     store: StoreId | None = None
     """The id of the leader's embedded store. It is None for an external store."""
+    protocol_level: int = 1
 
 
 class LeaseGrant(msgspec.Struct, frozen=True, tag="renew", array_like=True):
@@ -233,6 +238,27 @@ class OutputPart(msgspec.Struct, frozen=True, tag="output", array_like=True):
     """How many other ended executions wait on this node to send output."""
 
 
+class ArchiveRequest(msgspec.Struct, frozen=True, tag="file", array_like=True):
+    """Store `data` at `offset` in the archive of the execution's files. With a `parent`, which is an item of
+    `Dispatch.parent_files`, read `size` bytes of that archive instead."""
+
+    key: ExecutionKey
+    offset: int
+    data: bytes = b""
+    parent: tuple[str, Archive] | None = None
+    size: int = 0
+    number: int = 0
+
+
+class ArchiveResponse(msgspec.Struct, frozen=True, tag="filed", array_like=True):
+    """Answers the request with this `number`. After an `error`, the node asks again, unless that `is_final`."""
+
+    number: int
+    data: bytes = b""
+    error: str = ""
+    is_final: bool = False
+
+
 # ---- Requests to inspect or change another scheduler on a node's host during a migration, sent as JSON in parts.
 
 MIGRATION_REQUEST_TIMEOUT_SECONDS = 60.0
@@ -270,7 +296,7 @@ def split_into_parts(data: bytes) -> Iterator[tuple[bytes, bool]]:
         yield data[start : start + MAX_PART_BYTES], start + MAX_PART_BYTES >= len(data)
 
 
-type _Acknowledgement = ResultsStored | OutputStored
-type _ExecutionReport = DispatchRejected | ExecutionStarted | OutputPart | ExecutionEnded
+type _Acknowledgement = ResultsStored | OutputStored | ArchiveResponse
+type _ExecutionReport = DispatchRejected | ExecutionStarted | OutputPart | ArchiveRequest | ExecutionEnded
 type ToNode = Attach | LeaseGrant | DispatchBatch | KillExecution | _Acknowledgement | MigrationRequestPart
 ToLeader = Inventory | LeaseRequest | _ExecutionReport | MigrationResponsePart | MigrationRequestFailed

@@ -30,12 +30,22 @@ class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return Usage(self.cpu + other.cpu, max(self.max_memory or 0, other.max_memory or 0) or None)
 
 
+class Archive(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """Names the files that an execution of a job has left, see `files.py`. `size` is that of their archive."""
+
+    group: int
+    attempt: int
+    node: str
+    size: int
+
+
 class NodeResult(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """How the last attempt of a run on one node has ended."""
 
     node: str
     success: bool
     return_data: str = ""
+    archive: Archive | None = None
 
 
 class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -77,9 +87,11 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     return_data: dict[str, str] = {}
     """The JSON of each node that has returned any."""
     incomplete: bool = False
-    """Whether parameters or return data were lost, because they were invalid or there was no room for them."""
+    """Whether parameters, return data or files were lost, because they were invalid or there was no room for them."""
     chain: ChainContext = NO_CHAIN
     """It is only kept until the dependent job starts."""
+    files: tuple[Archive, ...] = ()
+    """The files of each node that has left any."""
     nodes: tuple[str, ...] = ()
     """Where it ran. Only a dependent job with `same_node` is told."""
     traceparent: str = ""
@@ -280,11 +292,13 @@ RECALLED_ERROR: Final = (
 )
 """The `error` with which a node answers a repeated dispatch after the store went back to older data. Leaders recognize
 such results by this text, so it must not change."""
-_LOST_DATA_PATTERN: Final = re.compile(r"(RETURN_DATA_FILE|return[_ ]data(\.\w+)?) (is not kept|can't be read): ")
+_LOST_DATA_PATTERN: Final = re.compile(
+    r"(RETURN_DATA_FILE|RETURN_FILES_DIR|return[_ ]data(\.\w+)?) (is not kept|can't be read): "
+)
 
 
 def tells_of_lost_data(error: str) -> bool:
-    """Return whether an execution's `error` says that its return data was dropped, by its node or by the leader."""
+    """Return whether an execution's `error` says that its node or the leader has dropped its return data or files."""
     return _LOST_DATA_PATTERN.search(error) is not None
 
 
@@ -337,6 +351,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The digest of all bytes written, in hex; empty while it runs."""
     return_data: str = ""
     """Data that the job returned in addition to its output, as JSON, or empty."""
+    files_size: int = 0
+    """The size of the archive with the files that the job has left, or 0."""
     usage: Usage | None = None
     check: CheckStatus = CheckStatus.NONE
     """The Nagios status. It is empty if the job is not a monitoring check."""
@@ -368,6 +384,10 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return execution_id(self.group, self.attempt, self.node)
 
     @property
+    def archive(self) -> Archive | None:
+        return Archive(self.group, self.attempt, self.node, self.files_size) if self.files_size else None
+
+    @property
     def without_details(self) -> Execution:
         """The execution without the details of its result, for a store that has no room for them."""
         return replace(
@@ -377,6 +397,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             spool="",
             output_sha256="",
             return_data="",
+            files_size=0,
             usage=None,
             replaced=(),
             obstacle=None,

@@ -24,11 +24,11 @@ AUTOMATIC_VARIABLES: Final = frozenset[str]().union(
 """Nodes that limit commands accept no other variables, so add a name here one release before it is set."""
 
 _MENTION_PATTERN: Final = re.compile(r"(\$[{(]?)?\b(PARENT_\w+)(:?[-=+])?", re.ASCII)
-_VALUE_NAME_PATTERN: Final = re.compile(r"_(DATA|PARAM)(_|$)")
+_VALUE_NAME_PATTERN: Final = re.compile(r"_(DATA|PARAM)(_|$)|^PARENT_FILES_DIR$")
 
 
 def find_needed_parent_variables(options: Iterable[str]) -> set[str]:
-    """Return the variables with a parent's data or parameters that a job's options expand, as in `$PARENT_DATA_ID`.
+    """Return the variables with a parent's data, parameters or files that options expand, as in `$PARENT_DATA_ID`.
     A variable is not needed if they also give it a default, as in `${PARENT_DATA_ID:-0}`, or set or test it by name."""
     needed, optional = set[str](), set[str]()
     for text in options:

@@ -19,6 +19,7 @@ MAX_RUN_BYTES_WITH_DATA: Final = 150_000
 def as_parent_run(run: Run, job: Job | None) -> ParentRun:
     """Return a finished run of the job as its dependents see it."""
     names = () if job is None else [parameter.name for parameter in job.parameters]
+    results = run.node_results()
     parent = ParentRun(
         run.job,
         run.group,
@@ -26,9 +27,10 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
         scheduled_time=run.first.scheduled_time,
         status=run.status().value,
         parameters={name: run.env[name] for name in names if name in run.env},
-        return_data={result.node: result.return_data for result in run.node_results() if result.return_data},
+        return_data={result.node: result.return_data for result in results if result.return_data},
         incomplete=any(map(_has_lost_data, run.last_attempts())),
         chain=run.first.chain,
+        files=tuple(result.archive for result in results if result.archive),
     )
     return parent if run.size <= MAX_RUN_BYTES_WITH_DATA else _without_data(parent)
 
@@ -63,6 +65,6 @@ def fit_into_record(runs: Sequence[ParentRun], max_bytes: int = MAX_PARENT_RUNS_
 
 
 def _without_data(run: ParentRun) -> ParentRun:
-    if run.parameters or run.return_data:
-        run = replace(run, parameters={}, return_data={}, incomplete=True)
+    if run.parameters or run.return_data or run.files:
+        run = replace(run, parameters={}, return_data={}, files=(), incomplete=True)
     return with_side_runs(run, map(_without_data, run.chain.side_runs)) if run.chain.side_runs else run

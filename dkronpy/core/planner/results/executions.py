@@ -57,6 +57,7 @@ def with_result(
         error=error[:MAX_ERROR_CHARS],
         ended_by=execution.ended_by if report.state is ExecutionState.KILLED else "",
         return_data=data,
+        files_size=report.files_size,
         usage=report.usage,
         check=check,
         output_size=report.size,

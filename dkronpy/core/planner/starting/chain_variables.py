@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun
+from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, find_needed_parent_variables
 from dkronpy.core.options.http import HTTP_DESCRIPTION
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
@@ -23,13 +24,15 @@ _UNUSABLE_CHAR_PATTERN: Final = re.compile(r"[^A-Za-z0-9]")
 
 
 def without_private_data(execution: Execution, job: Job) -> Execution:
-    """Return the execution without the return data that the job's author may not read. That includes the data of a
-    former parent, which a rerun still carries, because the author's roles were not checked for it."""
+    """Return the execution without the return data and files that the job's author may not read. That includes those
+    of a former parent, which a rerun still carries, because the author's roles were not checked for it."""
     if (origin := execution.origin) is None or not origin.parents:
         return execution
     readable = set(job.parents).difference(job.private_parents)
     parents = (
-        replace(run, return_data={}, incomplete=True) if run.return_data and run.job not in readable else run
+        replace(run, return_data={}, files=(), incomplete=True)
+        if (run.return_data or run.files) and run.job not in readable
+        else run
         for run in origin.parents
     )
     return replace(execution, origin=replace(origin, parents=tuple(parents)))
@@ -65,12 +68,14 @@ def describe_missing_data(execution: Execution, job: Job, cluster_env: Container
     parents = () if execution.origin is None else execution.origin.parents
     readable = [run for run in parents if run.job in job.parents and run.job not in job.private_parents]
     if lost := [run.job for run in readable if run.incomplete]:
-        fix = "return less, as valid KEY=VALUE lines or JSON, and rerun that step"
-        return f"the return data or parameters of {join_names(lost)} were lost: {fix}"
+        fix = "return less, as valid KEY=VALUE lines, JSON or files, and rerun that step"
+        return f"the return data, files or parameters of {join_names(lost)} were lost: {fix}"
     if not (needed := find_needed_parent_variables(job.executor_config.values())):
         return ""
     needed -= {*execution.env, *(parameter.name for parameter in job.parameters)}
     needed -= build_chain_env(without_private_data(execution, job), job.executor).keys()
+    if parents and all(run in readable for run in parents if run.files):
+        needed.discard(PARENT_FILES_VARIABLE)  # The node sets it.
     if not (name := min((name for name in needed if name not in cluster_env), default="")[:100]):
         return ""
     if not parents:

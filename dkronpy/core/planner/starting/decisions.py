@@ -21,6 +21,7 @@ from dkronpy.core.model.runs.execution import (
     RunApproval,
     Trigger,
 )
+from dkronpy.core.model.runs.files import list_parent_archives
 from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.planner import missing_nodes
@@ -317,6 +318,7 @@ def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, executio
         bool(job.processors),
         chain_env=build_date_env(scheduler, job, execution) | build_chain_env(execution, work.executor),
         parents=build_parents_file(execution),
+        parent_files=list_parent_archives(execution) if work.executor == "shell" else (),
     )
     if traceparent := scheduler.tracing.of_attempt(execution):
         message.chain_env[TRACE_VARIABLE] = traceparent

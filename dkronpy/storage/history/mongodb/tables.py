@@ -16,6 +16,7 @@ from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
@@ -129,7 +130,7 @@ class MongoTables(Tables):
     async def remove(self, keys: Sequence[ExecutionKey]) -> None:
         ids = [_id(key) for key in keys]
         # The output goes first, because after an interruption it could not be found without its execution.
-        await self._output.delete_many({"run": {"$in": ids}})
+        await self._output.delete_many({"run": {"$in": [*ids, *(_id(archive_key(key)) for key in keys)]}})
         await self._execution.delete_many({"_id": {"$in": ids}})
 
     async def read_page(self, query: ExecutionQuery, after: PagePosition | None, limit: int) -> list[Execution]:
@@ -323,10 +324,10 @@ class MongoTables(Tables):
     async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
         total = 0
         newest = None
-        conditions = {"job": job, "size": {"$gt": 0}}
-        async with self._execution.find(conditions, ["grp", "size"]).sort([("grp", -1)]) as cursor:
+        conditions = {"job": job, "$or": [{"size": {"$gt": 0}}, {"files": {"$gt": 0}}]}
+        async with self._execution.find(conditions, ["grp", "size", "files"]).sort([("grp", -1)]) as cursor:
             async for document in cursor:
-                total += min(document["size"], limit)
+                total += min(document["size"], limit) + document.get("files", 0)
                 newest = document["grp"] if newest is None else newest
                 if total > size and document["grp"] != newest:
                     return document["grp"]
@@ -357,6 +358,8 @@ def execution_document(execution: Execution) -> Document:
     }
     if execution.reported:
         document[EXTERNAL_ID_FIELD] = execution.reported
+    if execution.files_size:
+        document["files"] = execution.files_size
     return document
 
 

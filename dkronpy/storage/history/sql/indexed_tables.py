@@ -179,5 +179,6 @@ class IndexedTables(SqlTables):
             return []
         source, parameters = self._sql.inline_table({"job": str}, [(job,) for job in jobs])
         in_range = "output.job = wanted.job AND output.grp > :above AND output.grp <= :upto"
+        in_range += " AND output.attempt >= 0"  # Files are not searched.
         statement = f"SELECT {columns} FROM {source} {self._sql.join} output ON {in_range}"
         return await self._sql.fetch(statement, **parameters, above=above, upto=upto)

@@ -9,6 +9,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
@@ -60,6 +61,10 @@ _LAST_START_SQL: Final = f"(SELECT max(last.start) FROM output AS last WHERE {sa
 _OVERLAP_SQL: Final = (
     f"FROM output WHERE {_IS_KEY_SQL} AND start < :stop "
     f"AND start >= coalesce((SELECT max(start) FROM output WHERE {_IS_KEY_SQL} AND start <= :begin), 0) ORDER BY start"
+)
+_ARCHIVE_SIZE_SQL: Final = (
+    "coalesce((SELECT sum(length(data)) FROM output WHERE output.attempt = -1 - execution.attempt "
+    f"AND {same_key('output', 'execution', ('job', 'grp', 'node'))}), 0)"
 )
 _TAIL_START_SQL: Final = (
     f"coalesce((SELECT max(last.start) FROM output AS last WHERE {same_key('last')} "
@@ -122,7 +127,7 @@ class SqlTables(Tables):
 
     async def remove(self, keys: Sequence[ExecutionKey]) -> None:
         if keys:
-            await self._sql.delete("output", KEY_COLUMNS, keys)
+            await self._sql.delete("output", KEY_COLUMNS, [*keys, *map(archive_key, keys)])
             await self._sql.delete("execution", KEY_COLUMNS, keys)
             columns = ", ".join(f"external_run.{column}" for column in KEY_COLUMNS)
             if external := await self._look_up(columns, "external_run", KEY_COLUMNS, keys):
@@ -377,8 +382,9 @@ class SqlTables(Tables):
     async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
         statement = (
             "SELECT max(grp) FROM (SELECT grp, total, max(grp) OVER () AS newest FROM "
-            "(SELECT grp, sum(CASE WHEN size < :most THEN size ELSE :most END) OVER (ORDER BY grp DESC) AS total "
-            "FROM execution WHERE job = :job AND size > 0) AS summed) AS numbered "
+            "(SELECT grp, sum(kept) OVER (ORDER BY grp DESC) AS total FROM "
+            f"(SELECT grp, CASE WHEN size < :most THEN size ELSE :most END + {_ARCHIVE_SIZE_SQL} AS kept "
+            "FROM execution WHERE job = :job) AS sized WHERE kept > 0) AS summed) AS numbered "
             "WHERE total > :size AND grp < newest"
         )
         return (await self._sql.fetch(statement, job=job, size=size, most=limit))[0][0]

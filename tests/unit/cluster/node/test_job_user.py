@@ -23,7 +23,7 @@ async def started_as(limits, su):
     reporter = Mock(executions={})
     reporter.send = lambda _refusal: outcome.set_result(None)
     reporter.runner().start = AsyncMock(side_effect=lambda batch: outcome.set_result(batch[0].job_user) or {})
-    queue = DispatchQueue("n1", reporter, lambda: True, lambda: 0, None)
+    queue = DispatchQueue("n1", reporter, lambda: True, lambda: 0, None, AsyncMock())
     queue.add(Dispatch("a", 1, 1, "n1", "shell", {"command": "true", "su": su}, job_user="the leader's"), limits)
     async with asyncio.TaskGroup() as group:
         running = group.create_task(queue.run())

@@ -97,3 +97,13 @@ export async function postOnce(path, body) {
     throw error;
   }
 }
+
+/** Save a response as a file. Downloads are fetched, because a link can't send the token. */
+export async function save(response, name) {
+  const url = URL.createObjectURL(await response.blob());
+  const link = document.createElement('a');
+  link.href = url;
+  link.download = name;
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(url), 10_000);
+}

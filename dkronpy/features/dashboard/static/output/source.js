@@ -1,6 +1,6 @@
 // Fetches the output of an execution: as it is written, or as a file.
 import { useEffect, useState } from '../lib.js';
-import { ask } from '../core/api.js';
+import { ask, save } from '../core/api.js';
 import { stream } from '../core/stream.js';
 import { Log } from './log.js';
 
@@ -65,13 +65,6 @@ async function isStoredBefore(path, offset, signal) {
   return offset > 0 && ask('HEAD', `${path}/output`, { signal }).then((response) => Number(response.headers.get('X-Output-Start')) < offset, () => true);
 }
 
-/** Download by fetch, because a link can't send the token. */
 export async function download(path, run) {
-  const response = await ask('GET', `${path}/output`);
-  const url = URL.createObjectURL(await response.blob());
-  const link = document.createElement('a');
-  link.href = url;
-  link.download = `${run.job_name}-${run.id}.txt`;
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(url), 10_000);
+  await save(await ask('GET', `${path}/output`), `${run.job_name}-${run.id}.txt`);
 }

@@ -39,7 +39,7 @@ export function ParentVariables({ draft }) {
   const first = String(parents[0] ?? '');
   const prefix = parents.length > 1 ? `$PARENT_${first.toUpperCase().replace(/[^A-Z0-9]/g, '_')}` : '$PARENT';
   return first && html`<div class="parent-variables small muted">
-    <p>If ${first} runs <code>${'echo file=a.csv >> "$RETURN_DATA_FILE"'}</code>, this step has <code>a.csv</code> in <code>${prefix}_DATA_FILE</code>. The file itself stays on its node.</p>
+    <p>If ${first} runs <code>${'echo file=a.csv >> "$RETURN_DATA_FILE"'}</code>, this step has <code>a.csv</code> in <code>${prefix}_DATA_FILE</code>. Files that it puts into <code>$RETURN_FILES_DIR</code> arrive in <code>$PARENT_FILES_DIR</code>.</p>
     <p><code>$CHAIN_SCHEDULE_TIME</code> is when the first step was due, and <code>$PARENTS_FILE</code> has the parents’ runs as JSON.</p>
   </div>`;
 }

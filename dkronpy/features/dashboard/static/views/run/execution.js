@@ -8,6 +8,7 @@ import { personOf } from '../../core/person.js';
 import { redirect } from '../../core/router.js';
 import { OutputPanel } from '../../output/panel.js';
 import { attempt, confirm } from '../../parts/dialog.js';
+import { RunFiles } from '../../parts/files.js';
 import { Icon } from '../../parts/icons.js';
 import { lazy } from '../../parts/lazy.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
@@ -77,6 +78,7 @@ export function Execution({ job: name, run: runId, id }) {
       <div class="stack">
         ${parts.length > 1 && html`<${Card} title="Attempts and nodes of this run" flush aside=${data.executions.length > SHOWN && `${SHOWN} of ${data.executions.length}`}>
           <${RunList} runs=${parts} current=${run.id} label=${(one) => (one.attempt ? `Attempt ${one.attempt}` : 'Not started')} /><//>`}
+        ${allows('output') && html`<${RunFiles} run=${run} />`}
         <${ExecutionDetails} run=${run} job=${job} changes=${changes.data} zone=${zone} />
         ${job && html`<${RunNotifications} job=${job} run=${run} beat=${beat} />`}
       </div>

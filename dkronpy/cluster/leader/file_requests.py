@@ -1,0 +1,108 @@
+"""Answers the nodes' requests to store an execution's files in the history, and to read those of its parents.
+
+A node only gets at the files of the executions that it was given, and of their parents."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from dkronpy.cluster.leader.resources import LeaderResources
+from dkronpy.cluster.leader.sessions import NodeSession
+from dkronpy.core.model.job import Job, tried_definition
+from dkronpy.core.model.nodes.messages import ArchiveRequest, ArchiveResponse, Dispatch, DispatchRejected
+from dkronpy.core.model.runs import files
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.files import FilesError
+from dkronpy.core.options.shell import read_files_limit
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.chain_variables import without_private_data
+from dkronpy.core.values.units import format_size
+from dkronpy.storage.history.archives import read_archive
+from dkronpy.storage.history.contract import HistoryError, HistoryFullError, HistoryRejectedError
+from dkronpy.util.tasks import start_critical_task
+
+_WORKERS: Final = 3
+"""Results wait behind the parts that are being written, so these must be few."""
+
+
+class FileRequests:
+    """`wake` is called when the scheduler's inbox has something new."""
+
+    def __init__(self, resources: LeaderResources, scheduler: SchedulerState, wake: Callable[[], None]) -> None:
+        self._resources = resources
+        self._history = resources.history
+        self._scheduler = scheduler
+        self._wake = wake
+        self._requests: dict[str, tuple[NodeSession, ArchiveRequest]] = {}
+        """The newest request of each node that waits. A node only asks again before the answer if it has given up."""
+        self._nodes = asyncio.Queue[str]()
+
+    def admit(self, dispatch: Dispatch) -> bool:
+        """Return whether a dispatch may be sent. Otherwise it fails, because its node would run it without files."""
+        if not (dispatch.parent_files or files.find_file_options(dispatch.config)):
+            return True
+        if not any(node.name == dispatch.node and node.protocol_level < 2 for node in self._resources.members()):
+            return True
+        reason = f"the run needs files, but node {dispatch.node} runs 0.4.0: upgrade it"
+        self._scheduler.inbox.reject(DispatchRejected(dispatch.key, reason), self._resources.now())
+        self._wake()
+        return False
+
+    def add(self, session: NodeSession, request: ArchiveRequest) -> None:
+        if session.node not in self._requests:
+            self._nodes.put_nowait(session.node)
+        self._requests[session.node] = session, request
+
+    async def run(self) -> None:
+        """Answer requests until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            for _ in range(_WORKERS):
+                start_critical_task(group, self._answer_requests(), "answering requests for files")
+
+    async def _answer_requests(self) -> None:
+        while True:
+            session, request = self._requests.pop(await self._nodes.get())
+            try:
+                response = ArchiveResponse(
+                    request.number, await (self._read if request.parent else self._store)(request)
+                )
+            except (FilesError, HistoryFullError, HistoryRejectedError) as error:
+                response = ArchiveResponse(request.number, error=str(error), is_final=True)
+            except HistoryError as error:
+                response = ArchiveResponse(request.number, error=str(error))
+            session.send(response)
+
+    def _find_job(self, execution: Execution) -> Job | None:
+        return self._scheduler.job_of(execution) or tried_definition(self._scheduler.state(execution.job))
+
+    async def _read(self, request: ArchiveRequest) -> bytes:
+        execution = self._scheduler.runs.execution(request.key)
+        if execution is None or execution.state is not ExecutionState.DISPATCHED:
+            raise FilesError("the run is not about to start")
+        job = self._find_job(execution)
+        if job is None or request.parent not in files.list_parent_archives(without_private_data(execution, job)):
+            raise FilesError("the job was deleted, or may not read them")
+        assert request.parent is not None, "it is in the list"
+        parent, archive = request.parent
+        if any(rename.new == parent for rename in self._resources.mirror.open_renames.values()):
+            raise HistoryError(f"{parent} is being renamed")
+        return await read_archive(self._history, parent, archive, request.offset, request.offset + request.size)
+
+    async def _store(self, request: ArchiveRequest) -> bytes:
+        if not self._history.keeps_files:
+            raise FilesError(files.NO_FILES_IN_STORE)
+        if old := [node.name for node in self._resources.members() if node.is_server and node.protocol_level < 2]:
+            raise FilesError(f"the server {old[0]} runs 0.4.0: upgrade it")
+        if (execution := self._scheduler.runs.execution(request.key)) is None:  # It may have been declared lost.
+            await self._history.catch_up()
+            execution = await self._history.get(*request.key)
+        if execution is not None and execution.files_size:
+            return b""  # The node has restarted before it heard that the result is stored.
+        if execution is None or (execution.state.is_final and execution.state is not ExecutionState.LOST):
+            raise FilesError("the run has been ended or deleted")
+        job = self._find_job(execution)
+        limit = read_files_limit({} if job is None else job.executor_config)
+        if limit and request.offset + len(request.data) > limit + files.MAX_INDEX_BYTES:
+            raise FilesError(f"its files exceed the files_limit of {format_size(limit)}")
+        await self._history.write_output(OutputChunk(*files.archive_key(request.key), request.offset, request.data))
+        return b""
