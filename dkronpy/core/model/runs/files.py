@@ -9,7 +9,6 @@ from typing import Annotated, Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Archive, Execution
 
 RETURN_FILES_VARIABLE: Final = "RETURN_FILES_DIR"
@@ -35,13 +34,13 @@ class FileEntry(msgspec.Struct, frozen=True, array_like=True):
     sha256: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 
 
-def archive_key(key: ExecutionKey) -> ExecutionKey:
+def archive_key(key: tuple[str, int, int, str]) -> tuple[str, int, int, str]:
     """Return the key of an execution's archive in the history. No execution has a negative attempt."""
     job, group, attempt, node = key
     return job, group, -1 - attempt, node
 
 
-def is_archive_key(key: ExecutionKey) -> bool:
+def is_archive_key(key: tuple[str, int, int, str]) -> bool:
     return key[2] < 0
 
 
