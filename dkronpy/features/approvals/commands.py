@@ -63,6 +63,8 @@ def _describe(approval: Approval) -> Iterator[Detail]:
         else:
             lines += (f"{node} returned {json.dumps(data, ensure_ascii=False)}" for node, data in returned.items())
         yield Detail("Parent", "\n".join(filter(None, lines)))
+    if approval["parents"]:
+        yield Detail("Its files", f"dkron execution files {approval['job_name']} {approval['run_id']}-0 --parents")
 
 
 def approve_run(context: CommandContext, arguments: Namespace) -> None:
