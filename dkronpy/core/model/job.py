@@ -81,7 +81,7 @@ class CatchupPolicy(StrEnum):
     """Which fires still run when the leader gets to them late, but within the catch-up window."""
 
     ALL = "all"
-    """Every late fire runs, oldest first."""
+    """Every late fire runs, oldest first, unless the cluster stays overloaded for the whole window."""
     LATEST = "latest"
     """Only the newest fire runs. Earlier fires are recorded as missed."""
     NONE = "none"

@@ -76,7 +76,7 @@ def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Verd
     if ticket.work is not Work.RETRY:
         return scheduler.admit(job, rank)
     # A retry's run is in flight already. If its node is absent, it must count as dispatched, so that it can be lost.
-    node = ticket.source[3]
+    _job, _group, _attempt, node = ticket.source
     return (
         node in scheduler.nodes.spools and scheduler.load.find_bottleneck([node], 1, rank.importance)
     ) or Verdict.ADMITTED

@@ -55,7 +55,7 @@ def test_a_missing_library(monkeypatch):
 
 
 def test_an_agent_loads_no_provider():
-    script = "import sys, dkronpy.agent.startup; print(*sys.modules)"
+    script = "import sys, dkronpy.agent.gossiping; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     assert "dkronpy.cluster.discovery.search" in modules
     assert {f"dkronpy.cluster.discovery.{name}" for name in PROVIDERS}.isdisjoint(modules)
