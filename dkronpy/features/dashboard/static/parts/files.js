@@ -6,21 +6,30 @@ import { attempt } from './dialog.js';
 import { Icon } from './icons.js';
 import { Card } from './page.js';
 
+/**
+ * @typedef {{ job_name: string, id: string, has_files: boolean, parents: { has_files: boolean }[] }} Execution
+ * @typedef {{ job_name: string, execution_id: string, name: string, size: number, sha256: string }} RunFile
+ */
+
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB'];
 
-/** `run` is an execution whose output the user may read. Without files, nothing is shown and nothing is requested. */
+/**
+ * The user must be allowed to read the run's output. Without files, nothing is shown and nothing is requested.
+ * @param {{ run: Execution }} props
+ */
 export function RunFiles({ run }) {
   return html`
     ${run.has_files && html`<${FileList} title="Files" run=${run} parents=${false} />`}
     ${run.parents.some((one) => one.has_files) && html`<${FileList} title="Files from its parents" run=${run} parents />`}`;
 }
 
+/** @param {{ title: string, run: Execution, parents: boolean }} props */
 function FileList({ title, run, parents }) {
   const path = `${jobPath(run.job_name, 'executions', run.id)}/files`;
-  const { data, error } = useLoad((signal) => get(path, { parents }, { signal }), [path]);
+  const { data, error } = useLoad((/** @type {AbortSignal} */ signal) => get(path, { parents }, { signal }), [path]);
   if (error) return html`<${Card} title=${title}><p class="muted">${error.status === 410 ? 'They are no longer kept.' : error.message}</p><//>`;
   return data?.length > 0 && html`<${Card} title=${title} flush>
-    <ul class="list">${data.map((file) => html`<li key="${file.job_name}/${file.execution_id}/${file.name}">
+    <ul class="list">${data.map((/** @type {RunFile} */ file) => html`<li key="${file.job_name}/${file.execution_id}/${file.name}">
       <span class="what" title="SHA-256 ${file.sha256}">${file.name}${parents && html` <span class="muted small">from ${file.job_name}</span>`}</span>
       <span class="muted small nowrap">${sizeOf(file.size)}</span>
       <button type="button" class="button" aria-label="Download ${file.name}" onClick=${() => attempt(() => download(file))}><${Icon} name="download" /></button>
@@ -28,11 +37,13 @@ function FileList({ title, run, parents }) {
   <//>`;
 }
 
+/** @param {number} bytes */
 function sizeOf(bytes) {
   const power = Math.min(Math.floor(Math.log2(bytes || 1) / 10), UNITS.length - 1);
   return `${(bytes / 1024 ** power).toLocaleString('en', { maximumFractionDigits: 1 })} ${UNITS[power]}`;
 }
 
+/** @param {RunFile} file */
 async function download({ job_name: job, execution_id: id, name }) {
   await save(await ask('GET', `${jobPath(job, 'executions', id)}/file`, { query: { name } }), name.split('/').at(-1));
 }
