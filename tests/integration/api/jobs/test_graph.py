@@ -133,7 +133,9 @@ async def test_the_graph(node: ApiNode, api: TestClient) -> None:
             "job": "check",
             "on": "completion",
             "exists": True,
-            "met": [{"job": "check", "group": 5, "run_id": "5", "finished_at": "2026-11-18T11:05:40Z"}],
+            "met": [
+                {"job": "check", "group": 5, "run_id": "5", "finished_at": "2026-11-18T11:05:40Z", "has_files": False}
+            ],
         },
     ]
     around = await get(api, "/v1/jobs/load/graph")

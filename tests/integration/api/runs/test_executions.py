@@ -86,6 +86,7 @@ async def test_fields_of_an_execution(node: ApiNode, api: TestClient) -> None:
         "cpu_seconds": 1.235,
         "max_memory": 96 << 20,
         "return_data": {"rows": 5},
+        "has_files": False,
         "check": "",
         "last_fire_time": None,
         "count": 1,
