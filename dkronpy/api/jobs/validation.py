@@ -232,9 +232,9 @@ def _schedule_texts(job: Job) -> dict[str, str]:
     return {"schedule": job.schedule, **texts} if job.schedule else texts
 
 
-def blackout_texts(blackouts: Iterable[Blackout], field: str = "blackouts") -> dict[str, str]:
+def blackout_texts(blackouts: Iterable[Blackout]) -> dict[str, str]:
     """Return the schedules of recurring blackouts by field."""
-    return {f"{field}.{index}.schedule": each.schedule for index, each in enumerate(blackouts) if each.schedule}
+    return {f"blackouts.{index}.schedule": each.schedule for index, each in enumerate(blackouts) if each.schedule}
 
 
 _VALID_DEFAULTS: Final[dict[str, Any]] = {"schedule": "@manually", "timezone": "", "schedules": ()}

@@ -8,19 +8,16 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Final
 
+from dkronpy.core.values.times import MONTH_NAMES
 from dkronpy.core.values.units import TimeNs
 
 # ---- Times as Go writes them, for templates that were written for Dkron. They are in UTC, as in Dkron 4.
 
 _GO_ZERO_TIME: Final = datetime(1, 1, 1, tzinfo=UTC)
-_MONTHS: Final = (
-    "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
-    "December",
-)  # fmt: skip
 _DAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
 _LAYOUT_FORMATTERS: Final[dict[str, Callable[[datetime], str]]] = {
-    "January": lambda time: _MONTHS[time.month - 1],
-    "Jan": lambda time: _MONTHS[time.month - 1][:3],
+    "January": lambda time: MONTH_NAMES[time.month - 1],
+    "Jan": lambda time: MONTH_NAMES[time.month - 1][:3],
     "Monday": lambda time: _DAYS[time.weekday()],
     "Mon": lambda time: _DAYS[time.weekday()][:3],
     "MST": lambda _: "UTC",

@@ -34,8 +34,6 @@ class LoadedSettings:
     warnings: tuple[str, ...]
     source: dict[str, str]
     """Where the value of each key came from."""
-    file: Path | None
-    """The file that was read."""
 
 
 def load(
@@ -70,7 +68,7 @@ def load(
         raise SettingsError(diagnostics.problems)
     source = {name: raw[name].source if name in raw else "default" for name in SETTING_KEYS}
     warnings = [f"{source[name]}: {text}" for name, text in _find_warnings(settings, raw) if _is_set(name, raw)]
-    return LoadedSettings(settings, (*diagnostics.warnings, *warnings), source, path)
+    return LoadedSettings(settings, (*diagnostics.warnings, *warnings), source)
 
 
 def _is_set(name: str, raw: Mapping[str, RawSetting]) -> bool:

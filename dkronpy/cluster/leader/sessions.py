@@ -25,6 +25,7 @@ from dkronpy.core.options import hidden_options
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.state.rename import Rename, follow_renames
 from dkronpy.core.planner.step import Inbox, PendingDispatch
+from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
 from dkronpy.util.tasks import start_critical_task
@@ -33,7 +34,6 @@ log = logging.getLogger(__name__)
 
 # ---- Compares the nodes' clocks with the leader's, and corrects the times that nodes with a wrong clock report.
 
-MAX_CLOCK_SKEW_NS = 2 * SECOND
 CLOCK_CHECK_INTERVAL_SECONDS = 30.0
 SKEWED_CLOCK_INTERVAL_SECONDS = 2.0
 """A skewed clock is checked more often: once it has been fixed, correcting the node's times makes them wrong."""

@@ -167,6 +167,9 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.is_flapping or (self.outage is not None and not self.outage.ended)
 
 
+EMPTY_STATE = JobState()
+
+
 def last_finished_execution(state: JobState) -> ExecutionSummary | None:
     ended = [summary for summary in (state.last_good, state.last_bad) if summary is not None]
     return max(ended, key=lambda summary: summary.finished, default=None)

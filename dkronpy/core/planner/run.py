@@ -22,7 +22,6 @@ _MAX_RECORD_BYTES: Final = 240_000
 """The limit for a record without details. The largest commit that can contain it still fits into every store."""
 _DEPENDENT_NAME_BYTES: Final = 70
 
-_NO_REPORT = Reason.NO_REPORT.value
 _NO_KEYS = frozenset[ExecutionKey]()
 _encode: Final = msgspec.json.Encoder().encode
 
@@ -47,7 +46,7 @@ class Run:
         self.dependents = dependents
         """The dependent jobs that have yet to be triggered."""
         self.concurrency_group = first.concurrency_group
-        self.external = first.reason == _NO_REPORT or first.reported != ""
+        self.external = first.reason == Reason.NO_REPORT or first.reported != ""
         """Whether another scheduler starts the run. `external_runs.py` then removes it from the store."""
         self.archived: set[ExecutionKey] = set()
         """Executions whose result is in the history."""
@@ -121,11 +120,6 @@ class Run:
     def decided_at(self) -> TimeNs:
         """When the leader created the run. For a cancelled trigger, that is before the time in `group`."""
         return self.first.decided
-
-    @property
-    def dispatched_at(self) -> TimeNs:
-        """When the leader dispatched the run. That is later than `decided_at` if the run was queued."""
-        return max(self.first.decided, self.first.not_before)
 
     @property
     def ended_at(self) -> TimeNs:

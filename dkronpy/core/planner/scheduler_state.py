@@ -245,7 +245,7 @@ class SchedulerState(JobDefinitions):
         self.ended_runs[any(map(self.names_important_job, run.dependents))].append((run.job, run.group))
 
     def names_important_job(self, name: str) -> bool:
-        return (job := self.jobs.get(name)) is not None and self.is_important(job)
+        return (job := self.jobs.get(name)) is not None and (job.priority > 0 or self.is_urgent(job))
 
     def unused_run_id(self, job: str, group: int) -> int:
         """Return `group`, or the next number that no run or trigger of the job has."""

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.job_state import EMPTY_STATE, JobState
 from dkronpy.core.model.nodes.messages import (
     Dispatch,
     DispatchRejected,
@@ -117,7 +117,6 @@ _BYTES_PER_CHANGE: Final = 1000
 _KEY_BYTES: Final = 150
 """A generous estimate of the size of a key in the store."""
 
-_EMPTY_STATE: Final = JobState()
 _encode: Final = msgspec.json.Encoder().encode
 
 
@@ -260,6 +259,6 @@ class Step:
     def set_state(self, states: MutableMapping[str, JobState], name: str, state: JobState) -> None:
         """Change the job's state both in the scheduler's `states` and in this step."""
         if name not in self.former_states:
-            self.former_states[name] = states.get(name, _EMPTY_STATE)
+            self.former_states[name] = states.get(name, EMPTY_STATE)
         states[name] = state
         self.put_state(name, state)

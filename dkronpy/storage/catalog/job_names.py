@@ -3,11 +3,10 @@ import or a user, and names that were reused after a job was deleted."""
 
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final
 
 from dkronpy.core.model.dependency import find_ancestors
 from dkronpy.core.model.job import HashMethod, Job
-from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.job_state import EMPTY_STATE, JobState
 from dkronpy.core.model.names import is_numbered_variant, to_job_name
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.state.rename import follow_renames
@@ -76,8 +75,6 @@ def find_new_name(mirror: Mirror, name: str) -> str:
 # Old runs stay in the store until they have ended, and in the history until the leader has deleted them, which may take
 # longer if the history is unavailable. The API never shows them as runs of the new job.
 
-_EMPTY_STATE: Final = JobState()
-
 
 def deleted_until(mirror: Mirror, name: str) -> TimeNs | None:
     """Return the time up to which runs with this job name belong to a deleted job, or None if no runs do."""
@@ -95,7 +92,7 @@ def state_of(mirror: Mirror, name: str) -> JobState:
     job = mirror.jobs.get(name)
     state = mirror.states.get(name)
     if state is None or (job is not None and _is_state_of_deleted_job(job.value, state.value)):
-        return _EMPTY_STATE
+        return EMPTY_STATE
     return state.value
 
 

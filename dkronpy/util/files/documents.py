@@ -49,13 +49,12 @@ class FileDocument(NamedTuple):
     value: Any
 
 
-def read_documents(text: str, source: str, progress: Callable[[int, int], None] | None = None) -> list[FileDocument]:
-    """Return the documents of the file `source`, with lists split into their items and without empty documents. Calls
-    `progress` as `parse_documents` does.
+def read_documents(text: str, source: str) -> list[FileDocument]:
+    """Return the documents of the file `source`, with lists split into their items and without empty documents.
 
     Raises FormatError with the name of the file."""
     try:
-        values = parse_documents(text, ".json" if source.endswith(".json") else "", progress)
+        values = parse_documents(text, ".json" if source.endswith(".json") else "")
     except FormatError as error:
         raise FormatError(f"{source}: {error}") from error
     documents: list[FileDocument] = []

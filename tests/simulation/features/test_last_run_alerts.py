@@ -248,7 +248,7 @@ def test_a_step_that_runs_no_more_does_not_keep_its_parent_urgent(runs_once: dic
     world = chain(runs_once, urgent)
     world.run(5 * MINUTE)
     assert [(one.name, one.urgent) for _, message in world.received for one in message.subjects] == [("often", False)]
-    assert not world.scheduler.is_important(world.scheduler.jobs["often"])
+    assert not world.scheduler.names_important_job("often")
 
 
 @pytest.mark.parametrize("recovers", [False, True])

@@ -19,7 +19,7 @@ MAX_TRIAL_DURATION_NS: Final = HOUR
 
 
 def plan_trials(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """This must come before `start_triggers`, which would drop a trial's trigger because it has no job."""
+    """This must come before `start_trigger`, which would drop a trial's trigger because it has no job."""
     for name in scheduler.purges.due:
         state = scheduler.state(name)
         if not state.trial:

@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Edit, Job
-from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.job_state import EMPTY_STATE, JobState
 from dkronpy.core.model.outage import Urgency
 from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.planner.admission.fair_queue import Rank
@@ -35,7 +35,6 @@ from dkronpy.core.values.units import SECOND, TimeNs
 
 MAX_DEPENDENTS_WAIT_NS = 30 * SECOND
 """How long a new job waits for dependent jobs whose writer may have died. Its fires are caught up afterwards."""
-_EMPTY_STATE = JobState()
 
 
 class JobBacklog(msgspec.Struct):
@@ -76,7 +75,7 @@ class JobDefinitions:
         """The jobs whose new schedules or calendars another thread is still compiling."""
 
     def state(self, name: str) -> JobState:
-        return self.states.get_or(name, _EMPTY_STATE)
+        return self.states.get_or(name, EMPTY_STATE)
 
     def current(self, name: str) -> Job | None:
         """Return the definition that applies now, even if it still waits for its adoption."""
@@ -103,9 +102,6 @@ class JobDefinitions:
 
     def rank(self, job: Job) -> Rank:
         return Rank(not self.is_urgent(job), -job.priority)
-
-    def is_important(self, job: Job) -> bool:
-        return job.priority > 0 or self.is_urgent(job)
 
     def has_unadopted_edit(self, name: str) -> bool:
         """Return whether an edit of the job applies now and waits for its adoption."""

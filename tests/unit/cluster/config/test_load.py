@@ -79,7 +79,6 @@ def test_defaults():
     assert found.encrypt is None
     assert found.tokens == ()
     assert loaded.warnings == ()
-    assert loaded.file is None
     assert set(loaded.source) == set(SETTING_KEYS)
     assert set(loaded.source.values()) == {"default"}
 
@@ -102,7 +101,6 @@ def test_precedence(tmp_path):
     assert loaded.source["region"] == "--region"
     assert loaded.source["datacenter"] == "DKRON_DATACENTER"
     assert loaded.source["keyspace"] == f"{tmp_path}/dkron.yml: keyspace"
-    assert loaded.file == tmp_path / "dkron.yml"
 
 
 @pytest.mark.parametrize(
