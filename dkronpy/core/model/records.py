@@ -192,7 +192,7 @@ class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by: str = ""
 
 
-class Answer(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class ApprovalAnswer(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A stored request to approve or reject a run of the job's `revision`. Its key names the run."""
 
     approves: bool

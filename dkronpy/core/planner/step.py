@@ -21,7 +21,7 @@ from dkronpy.core.model.nodes.messages import (
     Inventory,
     KillExecution,
 )
-from dkronpy.core.model.records import Answer, Backfill, Cursor, RunRecord, TriggerRecord
+from dkronpy.core.model.records import ApprovalAnswer, Backfill, Cursor, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.run import Run
@@ -48,7 +48,7 @@ class Inbox:
     """Hosts' reports about external runs, as (job, id of the run, report)."""
     kills: deque[tuple[ExecutionKey, str]] = field(default_factory=deque)
     """Executions to end, and who asked for that."""
-    answers: deque[tuple[str, int, Answer]] = field(default_factory=deque)
+    answers: deque[tuple[str, int, ApprovalAnswer]] = field(default_factory=deque)
     """Answers to runs that wait for approval, as (job, group, answer)."""
     backfills: deque[tuple[str, Backfill | None]] = field(default_factory=deque)
     """Each job's current backfill, or None if it was deleted."""

@@ -18,7 +18,7 @@ from dkronpy.api.runs.routes import RunInPath, parse_run_id
 from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS
 from dkronpy.core.model.auth.roles import Access, Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.records import Answer
+from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import Execution, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.values.document import Document
@@ -125,7 +125,7 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
             if not body.may_answer:
                 problem = f"you need the role {body.role!r} for job {name!r}: GET /v1/whoami lists your roles"
                 raise HttpError(403, problem, headers=FORBIDDEN_HEADERS)
-            answer = Answer(approves, job.since, self._now(), author_of(request), comment)
+            answer = ApprovalAnswer(approves, job.since, self._now(), author_of(request), comment)
             if await self._writer.put(mirror.jobs[name], group, mirror.run_records[name, group], answer):
                 break
         try:

@@ -5,19 +5,19 @@ from typing import Final
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.records import Answer, RunRecord
+from dkronpy.core.model.records import ApprovalAnswer, RunRecord
 from dkronpy.storage.catalog.keys import LOCAL_JOB_LIFE_CYCLE, encode
 from dkronpy.storage.catalog.kinds import NumberedKind, OnBackup
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import Writer, guard_unchanged
 from dkronpy.storage.store.contract import Guard, Put
 
-ANSWERS: Final = NumberedKind("answers", Answer, replace(LOCAL_JOB_LIFE_CYCLE, backup=OnBackup.OMITTED))
+ANSWERS: Final = NumberedKind("answers", ApprovalAnswer, replace(LOCAL_JOB_LIFE_CYCLE, backup=OnBackup.OMITTED))
 """The answers by job and run id. A backup omits them, because a restore would use them a second time."""
 
 
 class AnswerWriter(Writer):
-    async def put(self, job: Versioned[Job], group: int, run: Versioned[RunRecord], answer: Answer) -> bool:
+    async def put(self, job: Versioned[Job], group: int, run: Versioned[RunRecord], answer: ApprovalAnswer) -> bool:
         """Store the first answer for a run. Return False if there is one, or if the job or the run has changed."""
         name = job.value.name
         key = self._keys.of(ANSWERS)(name, group)

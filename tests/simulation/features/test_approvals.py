@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import ApprovalPolicy, Concurrency, Job, RetryPolicy
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.records import Answer, Backfill, BackfillPolicy
+from dkronpy.core.model.records import ApprovalAnswer, Backfill, BackfillPolicy
 from dkronpy.core.model.runs.execution import ChainContext, ExecutionState, Reason, Trigger
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.model.channel import Channel
@@ -31,7 +31,9 @@ class ApprovingWorld(World):
         run(self, 1)
 
     def answer(self, group, *, approves=True, name="payout"):
-        answer = self.answers[name, group] = Answer(approves, self.store.jobs[name].since, self.now, "ann", "checked")
+        answer = self.answers[name, group] = ApprovalAnswer(
+            approves, self.store.jobs[name].since, self.now, "ann", "checked"
+        )
         self._watched(lambda scheduler: scheduler.inbox.answers.append((name, group, answer)))
 
     def add_features(self, scheduler):

@@ -5,7 +5,7 @@ Such a run has a placeholder like a queued run, but only joins the queue once it
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.records import Answer
+from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, RunApproval
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results.endings import replace_execution
@@ -26,7 +26,7 @@ def apply_answers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
             _apply_answer(scheduler, step, scheduler.runs.placeholder(name, group), answer, now)
 
 
-def _apply_answer(scheduler: SchedulerState, step: Step, run: Execution, answer: Answer, now: TimeNs) -> None:
+def _apply_answer(scheduler: SchedulerState, step: Step, run: Execution, answer: ApprovalAnswer, now: TimeNs) -> None:
     run = replace(run, approval=RunApproval(answer.revision, answer.at, answer.by, answer.comment), not_before=0)
     if not answer.approves:
         why = ": ".join(filter(None, (f"{answer.by} rejected it", answer.comment)))
