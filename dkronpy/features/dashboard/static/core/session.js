@@ -57,9 +57,10 @@ export function identified(found) {
   if (known && JSON.stringify(known.roles) !== JSON.stringify(found.roles)) roleChanges.value += 1;
 }
 
-/** The server rejected a request with this token. Ignored if another one is in use by now. */
+/** The server rejected a request with this token. Ignored if another one is in use by now.
+ * The first refusal counts, because it cuts off the answers to other requests. */
 export function refused(asked, message) {
-  if (asked === token.value) locked.value = message;
+  if (asked === token.value && !locked.peek()) locked.value = message;
 }
 
 export function forgetToken() {
