@@ -1,10 +1,10 @@
-"""`python -m tests.support.faults.few_runs agent ...` runs a server that a single unfinished run swamps."""
+"""`python -m tests.support.faults.few_runs agent ...` runs a server that has room for a single unfinished run."""
 
 import sys
 
 from dkronpy.cli.main import main
-from dkronpy.core.planner.admission import load
+from dkronpy.core.planner.admission import control
 
 if __name__ == "__main__":
-    load.MAX_RUNS_IN_FLIGHT = load.HEADROOM_FACTOR = 1
+    control.MAX_RUNS_IN_FLIGHT = 1
     sys.exit(main())
