@@ -44,6 +44,7 @@ _IMPORTED = (
 )
 _IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.features")
 """Packages whose modules are all imported, although a real process loads each only when it needs it."""
+_NEEDS_AN_EXTRA = "dkronpy.features.traces."
 
 _addresses: dict[str, str] = {}
 """The sockets of the processes that fork, by the library that they load. Their forks know them, too."""
@@ -161,7 +162,7 @@ def _serve(descriptor: int, library: str) -> None:
         importlib.import_module(name)
     for package in _IMPORTED_PACKAGES:
         for module in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
-            if not module.name.endswith(".__main__"):
+            if not module.name.endswith(".__main__") and not module.name.startswith(_NEEDS_AN_EXTRA):
                 importlib.import_module(module.name)
     for name in found._BUILT_IN_CLASSES:
         found.find(name)

@@ -73,7 +73,7 @@ def test_solved_errors_go(dashboard: Dashboard, make_agent: Callable[..., Agent]
         browser.click("button", "New group")
         browser.fill("#group-name", "no good!")
         browser.click("dialog button", "Save")
-        browser.find("dialog .toast.bad")
+        browser.find("dialog .error-box, #group-name-fault")
 
     refused()
     browser.click("dialog button", "Cancel")

@@ -94,8 +94,8 @@ def test_the_job_form_keeps_what_was_typed_or_says_why_not(dashboard):
     browser, server = dashboard.browser, dashboard.server
     config = {"command": "true", "env": "A=1,B=2"}
     metadata = {"imported_command": "true", "team": "shop"}
-    dashboard.job("kept", schedule="0 6 * * 0-7", displayname="Kept", executor_config=config, metadata=metadata)
-    dashboard.open("/edit/kept")
+    dashboard.job("shared", schedule="0 6 * * 0-7", displayname="Kept", executor_config=config, metadata=metadata)
+    dashboard.open("/edit/shared")
     browser.put(".clicks [type=time]", "07:30")
     browser.until("document.querySelector('#field-schedule').value === '30 7 * * 0-7'")
     assert browser.script("return document.querySelectorAll('.days :checked').length") == 7
@@ -127,18 +127,18 @@ def test_the_job_form_keeps_what_was_typed_or_says_why_not(dashboard):
 
     browser.click("button", "Add a variable")
     browser.fill("[aria-label='Variable 3: name']", "MINE")
-    server.call("PATCH", "/v1/jobs/kept", {"executor_config": {"env": "A=1,B=2,THEIRS=3"}})
+    server.call("PATCH", "/v1/jobs/shared", {"executor_config": {"env": "A=1,B=2,THEIRS=3"}})
     browser.click(".deciding button", "Save")
     browser.click("dialog button", "Merge and save")
-    browser.shows("kept was changed.")
-    job = server.call("GET", "/v1/jobs/kept")
+    browser.shows("shared was changed.")
+    job = server.call("GET", "/v1/jobs/shared")
     assert job["executor_config"]["env"] == '{"A":"1","B":"2","THEIRS":"3","MINE":""}'
     assert (job["schedule"], job["starts_at"][:7]) == ("*/5 * * * *", "2090-03")
 
-    dashboard.open("/new?from=kept")
+    dashboard.open("/new?from=shared")
     browser.click("button", "Create")
-    browser.shows("kept-copy was created.")
-    clone = server.call("GET", "/v1/jobs/kept-copy")
+    browser.shows("shared-copy was created.")
+    clone = server.call("GET", "/v1/jobs/shared-copy")
     assert (clone["displayname"], [*clone["metadata"]]) == ("", ["team"])
 
     browser.script(

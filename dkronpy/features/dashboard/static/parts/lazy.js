@@ -23,8 +23,9 @@ export function lazy(load, name) {
         setError(null);
       }, () => setError(lost ? unreachable : failed));
     }, [lost]);
-    useWaiting(!component && !error);
-    if (error) return html`<${Failure} error=${error} />`;
+    const failure = error ?? (lost && !component ? unreachable : null); // a frozen server never ends the import
+    useWaiting(!component && !failure);
+    if (failure) return html`<${Failure} error=${failure} />`;
     return component ? html`<${component} ...${props} />` : null;
   };
 }
