@@ -205,6 +205,7 @@ def test_edited_jobs_fire_by_their_current_definition(cluster: Cluster, seed: in
         cluster.any().call("DELETE", f"/v1/jobs/{name}")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", REPEATS)
 def test_no_run_is_lost_or_doubled_if_the_leader_sees_edits_late(
     make_cluster: Callable[..., Cluster], seed: int

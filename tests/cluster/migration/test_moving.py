@@ -108,6 +108,7 @@ def test_each_fire_runs_once_although_the_leader_dies_in_both_switches(
         assert [side for side, _ in groupby(side for _, side in ledger(name))] == ["old", "new", "old"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("to_its_end", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_a_job_that_runs_on_both_sides_raises_an_alarm(make_agent: Callable[..., Agent], to_its_end: bool) -> None:
     def alarms() -> list[str]:

@@ -67,7 +67,9 @@ def reader(venv: Path) -> Iterator[Reader]:
         yield reader
 
 
-@pytest.mark.parametrize("page", ["README.md", pytest.param("docs/start/tutorial.md", marks=pytest.mark.needs("etcd"))])
+@pytest.mark.parametrize(
+    "page", ["README.md", pytest.param("docs/start/tutorial.md", marks=[pytest.mark.needs("etcd"), pytest.mark.full])]
+)
 def test_commands_run_as_typed(page, reader, venv):
     start, *others = typed(ROOT / page)
     reader.type([start, DESCRIBE_AGENT, DESCRIBE, *others], within=500)
@@ -78,6 +80,7 @@ def test_commands_run_as_typed(page, reader, venv):
     assert f"\nUid:\t{ORDINARY_USER}\t{ORDINARY_USER}\t" in (reader.folder / "agent.status").read_text()
 
 
+@pytest.mark.full
 @pytest.mark.timeout(1000)
 def test_the_tests_of_the_runner_pass(reader, venv):
     for folder in ("tests/support", "tests/integration/runner"):

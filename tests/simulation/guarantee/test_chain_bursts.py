@@ -12,7 +12,7 @@ from dkronpy.core.planner.admission import control
 from dkronpy.core.planner.admission.fair_queue import Work
 from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.values.units import DAY, HOUR, SECOND
-from tests.conftest import seeds
+from tests.conftest import sample, seeds
 from tests.simulation.core.test_backfills import done, wanted
 from tests.simulation.core.test_scheduling import run
 from tests.simulation.guarantee.test_overload import (
@@ -158,7 +158,7 @@ def let_fires_pile_up(world: SlowWorld, cause: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("limit", ["node", "history", "leader"])
-@pytest.mark.parametrize("cause", ["downtime", "absent node", "edit"])
+@pytest.mark.parametrize("cause", sample(["downtime", "absent node", "edit"], "downtime"))
 @pytest.mark.parametrize("fields", [{}, {"notify": URGENT}], ids=["ordinary", "urgent"])
 def test_a_parent_catches_up_only_as_fast_as_its_dependents(limit: str, cause: str, fields: dict) -> None:
     world = limited_by(limit)

@@ -28,6 +28,7 @@ JSON.parse = (...all) => {
 """Adds alarms, which the server only raises after minutes."""
 
 
+@pytest.mark.full
 def test_what_broke_at_the_weekend_and_who_has_it(dashboard: Dashboard, server: Server) -> None:  # noqa: F811
     browser, (agent, page) = dashboard.browser, server
     browser.open(f"{page}/")

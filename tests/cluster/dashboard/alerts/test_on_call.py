@@ -189,6 +189,7 @@ def test_a_message_links_to_the_dialog_that_silences_the_job(on_call: Dashboard)
     browser.until("!document.querySelector('.trouble')")
 
 
+@pytest.mark.full
 def test_silence_nodes_channels_and_patterns(on_call: Dashboard) -> None:
     browser, node = on_call.browser, on_call.server.name
     on_call.server.call("PUT", "/v1/channels/chat", {"mail": "ops@example.com"})

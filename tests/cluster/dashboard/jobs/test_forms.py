@@ -108,6 +108,7 @@ def test_create_a_job_with_several_schedules_exclusions_and_parameters(dashboard
     ]
 
 
+@pytest.mark.full
 def test_edit_parents_on_a_phone_and_correct_every_error(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     for name in ("form-extract", "form-check"):

@@ -99,6 +99,7 @@ def test_find_jobs_by_words_and_by_what_they_share(dashboard: Dashboard) -> None
     browser.until("!document.querySelector('td .name')")
 
 
+@pytest.mark.full
 def test_a_full_page_of_long_names_in_another_alphabet(dashboard: Dashboard) -> None:
     """The page names all its jobs in several URLs, where each of these letters takes six bytes."""
     names = [f"ночная-выгрузка-заказов-из-магазина-на-склад-{number}" for number in range(50)]

@@ -118,6 +118,7 @@ def test_see_what_differs(sides: TwoSides, tmp_path: Path) -> None:
     )
 
 
+@pytest.mark.full
 def test_take_and_give_back(sides: TwoSides) -> None:
     browser = sides.browser
     for name in ("tick", "tock"):

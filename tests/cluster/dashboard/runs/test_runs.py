@@ -192,6 +192,7 @@ def test_output_opens_at_its_end(dashboard: Dashboard) -> None:
     until(lambda: abs(browser.script(FROM_END)) <= 1, 10, "the end is still shown after the page has become wider")
 
 
+@pytest.mark.full
 def test_live_output_is_followed_until_the_reader_scrolls(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     command = (

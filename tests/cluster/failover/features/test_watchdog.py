@@ -88,6 +88,7 @@ def test_one_server_tells_that_the_store_is_away(watched: Cluster, mails: MailSe
     assert subjects(mails) == ["No job starts", "Jobs start again"]
 
 
+@pytest.mark.full
 def test_followers_notice_a_leader_that_decides_nothing(watched: Cluster, mails: MailServer) -> None:
     leader = watched.wait_for_leader()
     stuck(leader).touch()
@@ -113,6 +114,7 @@ def test_people_are_told_that_a_node_is_gone(watched: Cluster, mails: MailServer
     assert subjects(mails) == [f"The node {agent.name} is gone", f"{agent.name} is back"]
 
 
+@pytest.mark.full
 def test_a_server_that_is_cut_off_from_the_store_blames_only_itself(watched: Cluster, mails: MailServer) -> None:
     leader, server = watched.leader_and_follower()
     deaf = stuck(server).with_suffix(".deaf")

@@ -24,6 +24,7 @@ def old(tmp_path: Path) -> Generator[Agent]:
         agent.clean_up()
 
 
+@pytest.mark.full
 def test_old_schedulers_are_watched_by_each_leader(make_cluster: Callable[..., Cluster], old: Agent) -> None:
     cluster = make_cluster(servers=3, agents=1)
     cluster.agents[0].options.append("--allow-executors=http")

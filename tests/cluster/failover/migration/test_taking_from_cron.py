@@ -74,9 +74,8 @@ def fires_wait(node: ClusterNode) -> bool:
     return any(move["fires_wait_since"] for move in node.call("GET", "/v1/moves"))
 
 
-@pytest.mark.parametrize(
-    "skipping", [pytest.param(True, id="short"), pytest.param(False, id="real time", marks=pytest.mark.full)]
-)
+@pytest.mark.full
+@pytest.mark.parametrize("skipping", [pytest.param(True, id="short"), pytest.param(False, id="real time")])
 def test_each_fire_runs_once(make_cluster: Callable[..., Cluster], tmp_path: Path, skipping: bool) -> None:
     cron, cluster = RealCron(tmp_path / "old", "UTC"), make_cluster(servers=3, agents=1)
     scene, (agent,) = Scene(cluster, cron, skipping=skipping), cluster.agents

@@ -71,6 +71,7 @@ def test_the_disks_of_a_majority_go_back_in_time(make_cluster, tmp_path, newest_
     assert_each_fire_ran_once(cluster, since)
 
 
+@pytest.mark.full
 def test_an_agent_keeps_the_old_majority_from_leading_after_a_paused_recovery(make_cluster):
     cluster = make_cluster(store=None, agents=1)
     cluster.start()
@@ -100,6 +101,7 @@ def test_an_agent_keeps_the_old_majority_from_leading_after_a_paused_recovery(ma
     jobs_run(cluster)
 
 
+@pytest.mark.full
 def test_a_recovery_waits_for_a_server_that_has_just_started_and_has_newer_data(make_cluster):
     cluster = make_cluster(store=None)
     cluster.start()

@@ -135,6 +135,7 @@ def test_servers_that_cannot_join_end_with_the_reason(first: Cluster) -> None:
     assert (verdict.missed, verdict.doubled) == ([], [])
 
 
+@pytest.mark.full
 def test_an_unused_server_joins_later_and_either_of_two_can_stop(first: Cluster) -> None:
     s1, s2, _ = first.servers
     del first.servers[2]

@@ -80,6 +80,7 @@ def roles(server: ClusterNode) -> set[str]:
         return set()
 
 
+@pytest.mark.full
 def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> None:
     s1, s2, s3 = three.servers
     since = int(time.time()) + 1

@@ -13,6 +13,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.needs("etcd")
 
 
+@pytest.mark.full
 def test_a_server_that_has_missed_a_change_of_keys_needs_the_new_one(make_cluster: Callable[..., Cluster]) -> None:
     old, spare, new = (base64.b64encode(os.urandom(16)).decode() for _ in range(3))
     cluster = make_cluster(store=None, options=[f"--encrypt={old}"])

@@ -119,6 +119,7 @@ def cluster(net: Network, make_cluster: Callable[..., Cluster]) -> Cluster:
     return cluster
 
 
+@pytest.mark.full
 @pytest.mark.needs("ip")
 def test_etcd_accepts_no_calls_for_the_previous_owner_of_its_address(net: Network, cluster: Cluster) -> None:
     s1, s2, _ = cluster.servers
@@ -139,6 +140,7 @@ def test_etcd_accepts_no_calls_for_the_previous_owner_of_its_address(net: Networ
     assert all(server.call("GET", "/v1/roles/kept") for server in cluster.servers)
 
 
+@pytest.mark.full
 @pytest.mark.needs("ip")
 def test_servers_come_back_at_other_addresses(net: Network, cluster: Cluster) -> None:
     s1, s2, s3 = cluster.servers

@@ -14,6 +14,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.needs("etcd")
 
 
+@pytest.mark.full
 def test_servers_stay_on_the_etcd_that_has_worked(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
     program = tmp_path / "etcd"
     program.symlink_to(shutil.which("etcd"))

@@ -27,7 +27,7 @@ def kill_then_pause_leader(cluster: Cluster, rng: random.Random) -> None:
 
 
 @pytest.mark.parametrize("seed", REPEATS)
-@pytest.mark.parametrize("name", sample([name for name in SERVERS if name != "etcd"], "redis", "dynamodb"))
+@pytest.mark.parametrize("name", sample([name for name in SERVERS if name != "etcd"], "redis"))
 def test_no_run_is_missed_or_doubled(
     make_cluster: Callable[..., Cluster], table: dict[str, list[Verdict]], name: str, seed: int
 ) -> None:

@@ -10,6 +10,7 @@ import pytest
 from tests.cluster.failover.own_store.operating.fleet import Fleet
 from tests.cluster.failover.own_store.operating.machines import Machine, copy_disk
 from tests.cluster.failover.own_store.test_upkeep import install
+from tests.conftest import sample
 from tests.support.agents.cluster import Cluster
 from tests.support.forked import ROOT
 from tests.support.waiting import until
@@ -169,6 +170,7 @@ ROWS = {
     "`… can't elect a leader for the store`": deadlock,
     "no server is left": no_server,
 }
+ONE_OF_EACH = [row for row in ROWS if ROWS[row] in (old_disk, missed_rotation, unfit_etcd, no_majority)]
 
 
 def test_each_row_has_a_test():
@@ -197,7 +199,7 @@ def fleets(tmp_path_factory):
 
 
 @pytest.mark.needs("etcd")
-@pytest.mark.parametrize("row", ROWS, ids=[scenario.__name__ for scenario in ROWS.values()])
+@pytest.mark.parametrize("row", sample(ROWS, *ONE_OF_EACH), ids=lambda row: ROWS[row].__name__)
 def test_the_advice_of_a_row_makes_the_cluster_whole(fleets, row):
     message = re.sub("NODE|VERSION|…", ".+", row.strip("`"))
 

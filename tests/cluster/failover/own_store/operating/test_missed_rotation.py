@@ -9,6 +9,7 @@ from tests.support.waiting import until
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(400)]
 
 
+@pytest.mark.full
 def test_a_recovery_is_refused_for_as_long_as_the_moved_servers_run(make_cluster):
     fleet = Fleet(make_cluster(store=None, servers=0, agents=1))
     fleet.start(grown=False)

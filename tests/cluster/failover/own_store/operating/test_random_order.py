@@ -143,6 +143,7 @@ class Operator:
         pytest.fail("the advice does not make the cluster whole")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", seeds(1, full=200))
 def test_the_cluster_stays_one_and_its_advice_makes_it_whole(make_cluster, seed):
     fleet = Fleet(make_cluster(store=None, servers=0, agents=1))
