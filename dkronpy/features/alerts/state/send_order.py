@@ -7,7 +7,7 @@ from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 
-ReceiverTopic = tuple[RecipientKey, tuple[str, bool]]
+ReceiverTopic = tuple[RecipientKey, tuple[str, int]]
 
 
 def topics_of(notification: Notification) -> set[ReceiverTopic]:
