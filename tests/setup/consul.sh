@@ -8,7 +8,7 @@ current consul consul-lowest && exit
 
 # Runs a Go command that downloads modules. Go gives up at the first failed request, but keeps what it has fetched.
 go_with_retries() { # ARGUMENT...
-    for pause in 5 20; do
+    for pause in 5 20 60 120; do
         GOFLAGS=-mod=mod go "$@" && return
         sleep $pause
     done
@@ -18,7 +18,9 @@ go_with_retries() { # ARGUMENT...
 # Builds Consul from the go.mod in the current folder.
 build() { # PROGRAM
     printf 'package main\n\nfunc main() {}\n' >main.go # Go installs by version only what replaces no dependencies
-    go_with_retries build -ldflags '-s -w' -o consul github.com/hashicorp/consul
+    # Only compiling yields to the tests. A download that did would time out in its TLS handshake on a busy machine.
+    go_with_retries list -deps github.com/hashicorp/consul >/dev/null
+    GOFLAGS=-mod=mod nice -n 19 go build -ldflags '-s -w' -o consul github.com/hashicorp/consul
     ./consul version
     starter "$1" "exec $PWD/consul"
 }
@@ -48,4 +50,4 @@ mkdir -p "$root"
 exec 9>"$root/lock" # held until the build is over
 flock --nonblock 9 || exit 0
 say 'building Consul, in the background ...'
-CGO_ENABLED=0 nice -n 19 "$0" build >"$root/log" 2>&1 </dev/null &
+CGO_ENABLED=0 "$0" build >"$root/log" 2>&1 </dev/null &
