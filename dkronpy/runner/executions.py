@@ -312,7 +312,7 @@ class ExecutionManager(ExecutionListener):
         self._emit(execution.ended)
 
     def _needs_packing(self, execution: LocalExecution) -> bool:
-        return execution.is_receiving_files or not self._files.remove_empty_directories(execution.id)
+        return execution.is_receiving_files or not self._files.remove_empty_directories(execution.key[0], execution.id)
 
     def _pack_files(self, execution: LocalExecution, finish: Callable[[], None]) -> None:
         """Pack the job's files in the background, and then call `finish`. After a crash, the next runner does it."""

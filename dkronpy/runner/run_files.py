@@ -25,6 +25,7 @@ from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VA
 from dkronpy.core.options.script import Script
 from dkronpy.runner.archives import archive_path, inbox_path, pack
 from dkronpy.runner.directories import delete_directory, read_result_file
+from dkronpy.runner.spare_directories import SpareDirectories
 from dkronpy.runner.spool import Spool, spool_name
 from dkronpy.runner.system.mounts import touches_drive
 from dkronpy.runner.system.process import UnixAccount
@@ -46,6 +47,7 @@ class RunFiles:
         self._spool_dir = spool.path
         self._root = f"{spool.path}/files"
         self._prefix = f"dkron-{spool.id}-"
+        self._spares = SpareDirectories(f"{spool.path}/spare")
 
     def create(
         self, dispatch: Dispatch, script: Script | None, account: UnixAccount | None, drives: Set[str]
@@ -58,7 +60,9 @@ class RunFiles:
             directory = os.readlink(f"{self._root}/{name}")
         else:
             directory = self._claim(dispatch, script, account, drives)
-        variables = {RETURN_FILES_VARIABLE: _make_directory(f"{directory}/{name}{_RETURN_SUFFIX}", account)}
+        variables = {RETURN_FILES_VARIABLE: f"{directory}/{name}{_RETURN_SUFFIX}"}
+        if directory != self._root or not self._spares.take(dispatch.job, variables[RETURN_FILES_VARIABLE]):
+            _make_directory(variables[RETURN_FILES_VARIABLE], account)
         if directory == self._root:
             return variables | {"RETURN_DATA_FILE": f"{directory}/{name}"}, ""
         variables["RETURN_DATA_FILE"] = _write(f"{directory}/{name}", b"", 0o600, account)
@@ -109,10 +113,9 @@ class RunFiles:
         """Return what the job has left in `$RETURN_DATA_FILE` as JSON, and any problem with it."""
         return read_result_file(Path(self._find_directory(name) or self._root, name))
 
-    def remove_empty_directories(self, name: str) -> bool:
+    def remove_empty_directories(self, job: str, name: str) -> bool:
         """Return whether the job has left no files, and has none of its parents."""
-        with suppress(OSError):  # the usual case, in one system call
-            os.rmdir(f"{self._root}/{name}{_RETURN_SUFFIX}")
+        if self._spares.put(job, f"{self._root}/{name}{_RETURN_SUFFIX}"):
             return True
         for path in self._list_directories(name):
             try:
@@ -220,11 +223,10 @@ def _other_user(account: UnixAccount | None) -> UnixAccount | None:
     return None if account is None or account.uid == os.geteuid() else account
 
 
-def _make_directory(path: str, account: UnixAccount | None) -> str:
+def _make_directory(path: str, account: UnixAccount | None) -> None:
     os.mkdir(path, 0o700)
     if account is not None:
         os.chown(path, account.uid, account.gid)
-    return path
 
 
 def _hand_over(source: Path, target: str, account: UnixAccount | None) -> None:
