@@ -404,6 +404,11 @@ paths:
                   type: array
                   items: {type: string, maxLength: 1000}
                   nullable: true
+                roles:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  nullable: true
+                  description: With `dry_run`, names of roles that you will create before the jobs.
                 secrets:
                   type: array
                   items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}

@@ -124,6 +124,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         calendars: With `dry_run`, calendars that you will create before the jobs, by name. As in `PUT
             /v1/calendars/{calendar}`.
         channels: With `dry_run`, names of channels that you will create before the jobs.
+        roles: With `dry_run`, names of roles that you will create before the jobs.
         secrets: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
         200: What happened to each job. The server sends it while it writes the jobs."""
         if not (body.dry_run or caller(request).access.allows(Permission.EDIT)):
@@ -162,7 +163,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         calendars = self._context.calendars.keys() | body.calendars.keys()
         channels = self._context.scope_of(visibility).possible_channels({*self._context.channels, *body.channels})
         groups = self._context.scope_of(visibility).possible_groups({*self._mirror.concurrency_groups, *body.groups})
-        return await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets, groups)
+        roles = {*self._mirror.roles, *body.roles}
+        return await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets, groups, roles)
 
     async def _plan(
         self,
@@ -315,15 +317,18 @@ async def validate_jobs(
     channels: Container[str] | None = None,
     secrets: Container[str] | None = None,
     groups: Container[str] | None = None,
+    roles: Container[str] | None = None,
 ) -> tuple[dict[str, JobPlan], list[list[str]]]:
     """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. The jobs may
-    only name these `calendars`, `channels`, `secrets` and `groups`; None stands for any. Raises SpecError."""
+    only name these `calendars`, `channels`, `secrets`, `groups` and `roles`; None stands for any. Raises SpecError."""
     now = context.services.now()
     validate = partial(validation.validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets)
     keeps_files = context.services.history.keeps_files
 
     def check(data: object, old: Job | None) -> Job:
-        return visibility.mark_private_parents(validate(data, old=old, groups=groups, keeps_files=keeps_files))
+        return visibility.mark_private_parents(
+            validate(data, old=old, groups=groups, roles=roles, keeps_files=keeps_files)
+        )
 
     renames = apply_plan.RequestedRenames(documents, context.services.mirror, visibility)
     checked: dict[str, JobPlan] = {}

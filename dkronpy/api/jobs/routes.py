@@ -341,6 +341,7 @@ def job_validator(context: ApiContext, request: Request, scope: CallerScope, old
         calendars=context.calendar_names,
         channels=scope.possible_channels(context.channels),
         groups=scope.possible_groups(services.mirror.concurrency_groups),
+        roles=services.mirror.roles,
         keeps_files=services.history.keeps_files,
         secrets=context.usable_secrets(request),
         parents=lambda job: parent_errors(services.mirror, job, context.visibility(request).sees_parent),

@@ -10,6 +10,7 @@ import msgspec
 from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mistakes
 from dkronpy.core.dkron_compat import amend_dkron_job, lowercase_keys
 from dkronpy.core.model.auth.credentials import find_job_secrets, unknown_secret_message
+from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 from dkronpy.core.model.job import Job, parse_job
@@ -66,6 +67,7 @@ def validate_job(
     calendars: _KnownNames = None,
     channels: _KnownNames = None,
     groups: _KnownNames = None,
+    roles: _KnownNames = None,
     secrets: _KnownNames = None,
     parents: Callable[[Job], Iterable[JobError]] = lambda _: (),
     restoring: bool = False,
@@ -78,8 +80,8 @@ def validate_job(
 
     `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
     and it supplies a missing field `shadow` and the values for placeholders of secrets. If `calendars`, `channels`,
-    `groups` or `secrets` are given, the job may only name these. `parents` returns the errors in the job's parents. The
-    options in `unchecked` may have any text. `keeps_files` says whether the history can keep the files of runs.
+    `groups`, `roles` or `secrets` are given, the job may only name these. `parents` returns the errors in the job's
+    parents. The options in `unchecked` may have any text. `keeps_files` says whether the history can keep runs' files.
 
     With `dkron_notes`, a request that Dkron would accept is amended, and the amendments are added to that list. Then
     only the processors of packages must be valid, and the executor only if the job has options for it. When `restoring`
@@ -120,6 +122,10 @@ def validate_job(
             if groups is not None and name not in groups and (old is None or name not in old.concurrency_groups):
                 fix = f"dkron group set {name!r} --max 1 creates it"
                 yield f"concurrency_groups.{index}", f"there is no concurrency group {name!r}: {fix}"
+        if job.approval and roles is not None and (old is None or old.approval != job.approval):
+            role = job.approval.role
+            if role not in roles and role not in BUILT_IN_ROLES:
+                yield "approval.role", f"there is no role {role!r}: PUT /v1/roles/{role} creates it"
         if secrets is not None and may_have_references(job):
             used = find_job_secrets(job)
             yield from ((field, unknown_secret_message(name)) for field, name in used if name not in secrets)

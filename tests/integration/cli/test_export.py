@@ -19,6 +19,7 @@ FIELDS = Job(name="").to_document().keys()
 EVERYTHING = """
 - {kind: settings, timezone: Asia/Tokyo, env: {A: 1}}
 - {kind: group, name: "Data base", max: 2}
+- {kind: role, name: finance, level: viewer}
 - {kind: calendar, name: feasts, days: [12-24], blackouts: [{schedule: '@daily', duration: 1h}]}
 - {kind: calendar, name: freeze, days: [12-31], all_jobs: true}
 - {kind: channel, name: boss, mail: {to: b@example.com, host: localhost}}

@@ -209,10 +209,11 @@ def _send_jobs(
     """Send the jobs, and return a row for each. Raises CommandError with the earlier `problems` and the server's."""
     pending_objects: dict[str, Any] = {}
     if dry_run:
-        # The jobs may refer to calendars, channels and groups that have not been written yet.
+        # The jobs may refer to calendars, channels, groups and roles that have not been written yet.
         pending_objects["calendars"] = {plan.name: plan.document for plan in plans if plan.kind == "calendar"}
         pending_objects["channels"] = [plan.name for plan in plans if plan.kind == "channel"]
         pending_objects["groups"] = [plan.name for plan in plans if plan.kind == "group" and plan.old is None]
+        pending_objects["roles"] = [plan.name for plan in plans if plan.kind == "role" and plan.old is None]
     rows: list[Any] = []
     try:
         if jobs or options["prune"]:

@@ -27,7 +27,7 @@ def add_commands_to(group: CommandParser) -> None:
     export.add_argument("names", metavar="JOB", nargs="*", help="default: all jobs but the pruned ones")
     export.add_argument("--dir", metavar="DIR", help="write one file per job into this directory")
     add_flag(export, "--force", "overwrite files that differ")
-    add_flag(export, "--with-related", "add their parents, groups, calendars and channels, and the settings")
+    add_flag(export, "--with-related", "add their parents, groups, calendars, channels and roles, and the settings")
     add_flag(export, "--with-passwords", "include plain-text passwords, in files that only you can read")
     schema = group.add_command("schema", print_schema, "print the JSON Schema of the files of dkron apply")
     schema.examples = [f"dkron job schema > jobs/{_SCHEMA_NAME}"]

@@ -12,6 +12,7 @@ from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins, needs_plug
 from dkronpy.cli.jobs.apply.files import get_editable_fields
 from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND, SETTINGS_NAME, Json, get_defaults
 from dkronpy.client import Client, Refused
+from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
@@ -83,6 +84,8 @@ def _find_needs(kind: str, shown: Mapping[str, Any]) -> Iterator[tuple[str, str]
         yield from (reference for reference in find_references(job) if reference.name not in ("", "(hidden)"))
         yield from (("job", name) for name in job.parents)
         yield from (("group", name) for name in job.concurrency_groups)
+        if job.approval and job.approval.role not in BUILT_IN_ROLES:
+            yield "role", job.approval.role
     elif escalation := shown.get("escalate"):
         yield from (("channel", name) for name in escalation["to"] if name != OWNER_CHANNEL)
 

@@ -13,7 +13,7 @@ def test_a_run_is_answered_on_its_page(dashboard, button, outcome):
     parent, name = f"sum-{button.lower()}", f"pay-{button.lower()}"
     dashboard.job(parent, 'echo amount=4711 >> "$RETURN_DATA_FILE"', schedule="@manually", tags={"server": "false:1"})
     parameters = [{"name": "ACCOUNT", "default": "main-account"}]
-    dashboard.job(name, parent_job=parent, approval="finance", parameters=parameters)
+    dashboard.job(name, parent_job=parent, approval="runner", parameters=parameters)
     dashboard.run(parent)
     [request] = until(lambda: server.call("GET", f"/v1/approvals?job={name}"), 60, "the run waits")
     dashboard.open(f"/jobs/{name}/runs/{request['run_id']}")
@@ -28,10 +28,10 @@ def test_a_run_is_answered_on_its_page(dashboard, button, outcome):
 
 def test_the_form_keeps_and_removes_the_approval(dashboard):
     browser, server = dashboard.browser, dashboard.server
-    policy = {"role": "finance", "timeout": "4h"}
+    policy = {"role": "editor", "timeout": "4h"}
     dashboard.job("before-gated", schedule="@manually")
     dashboard.job("gated", parent_job="before-gated", approval=policy, same_node=True)
-    for role, expected in (("audit", {**policy, "role": "audit"}), ("", None)):
+    for role, expected in (("runner", {**policy, "role": "runner"}), ("", None)):
         dashboard.open("/edit/gated")
         browser.put("#field-approval-role", role)
         browser.click("button[type=submit]", "Save")

@@ -93,3 +93,11 @@ async def test_a_job_that_could_not_wait_is_refused(signed_in):
     await problem(await signed_in.admin.put("/v1/jobs/far", json=external), 400, "approval")
     nameless = job("new", approval={"timeout": "1h"})
     await problem(await signed_in.admin.put("/v1/jobs/new", json=nameless), 400, "approval.role")
+
+
+async def test_a_misspelt_role_is_refused(signed_in):
+    misspelt = job("new", approval="finanse")
+    await problem(await signed_in.admin.put("/v1/jobs/new", json=misspelt), 400, "approval.role")
+    request = {"jobs": [misspelt], "dry_run": True}
+    await problem(await signed_in.admin.post("/v1/apply", json=request), 400, "jobs.0.approval.role")
+    assert (await signed_in.admin.post("/v1/apply", json=request | {"roles": ["finanse"]})).status == 200
