@@ -44,12 +44,18 @@ def as_ordinary_user(home: Path) -> tuple[str, ...]:
         back = ("unshare", f"--map-user={os.geteuid()}", f"--map-group={os.getegid()}")
         return (*own_network(), *back) if own_network() else ()
     subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", home], check=True)
-    return (*own_network(), *_reaching(SYSTEM), "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
+    return (
+        *own_network(),
+        *reaching(SYSTEM.resolve()),
+        "setpriv",
+        f"--reuid={NOBODY}",
+        f"--regid={NOBODY}",
+        "--clear-groups",
+    )
 
 
-def _reaching(directory: Path) -> tuple[str, ...]:
-    """Return the prefix with which every user can reach a directory by its real path. Other processes see no change."""
-    directory = directory.resolve()
+def reaching(directory: Path) -> tuple[str, ...]:
+    """Return the prefix with which every user can reach a directory by this path. Other processes see no change."""
     closed = [parent for parent in directory.parents if not parent.stat().st_mode & stat.S_IXOTH]
     if not closed:
         return ()

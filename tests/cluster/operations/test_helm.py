@@ -99,8 +99,7 @@ def alive(client: Client) -> set[str]:
 
 def run_everywhere(client: Client, nodes: set[str], *, create: bool) -> None:
     if create:
-        job = {"name": "hello", "schedule": "@manually", "executor": "shell", "executor_config": {"command": "true"}}
-        client.put_job(job, create=True)
+        client.put_job({"name": "hello", "schedule": "@manually", "command": "true", "every_node": True}, create=True)
     until(lambda: nodes <= alive(client), 90, "all have joined")
     result = client.wait("hello", client.run_job("hello"), timeout=90)
     assert {item["node_name"]: item["success"] for item in result["executions"]} == dict.fromkeys(nodes, True)

@@ -24,6 +24,7 @@ import psutil
 from tests.support.executors.kubernetes import Kubernetes
 from tests.support.network import Network
 from tests.support.programs import ROOT
+from tests.support.sandbox import reaching
 
 MACHINE = "machine"
 MERGE = "application/merge-patch+json"
@@ -126,6 +127,7 @@ class PodRunner:
         fields = {"metadata.name": name, "spec.nodeName": MACHINE, "status.podIP": self.network.add(key)}
         volumes = {volume["name"]: self._volume(volume, key, spec) for volume in spec["volumes"]}
         spaces = ["nsenter", f"--net=/run/netns/{self.network.space(key)}", "setpriv", "--pdeathsig=KILL"]
+        spaces += reaching(Path(sys.base_prefix))  # Python may be in root's home.
         spaces += ["unshare", "--pid", "--kill-child", "--mount-proc"]
         path = self._folder / f"{name}.log"
 
