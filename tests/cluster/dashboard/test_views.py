@@ -154,6 +154,7 @@ def test_a_download_has_all_stored_output(dashboard: Dashboard) -> None:
     browser.script("""
         const make = URL.createObjectURL;
         URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return make(blob); };
+        HTMLAnchorElement.prototype.click = () => {}; // or the browser would save the file in the checkout
     """)
     browser.click('button[aria-label="Download"]')
     assert browser.until("window.saved") == (

@@ -108,7 +108,6 @@ class Browser:
         self._messages: list[str] = []
         self.command("Network.disable", {})
         self.command("Page.addScriptToEvaluateOnNewDocument", {"source": _NOTE_TOASTS})
-        self.command("Browser.setDownloadBehavior", {"behavior": "deny"})  # or they end up in the checkout
 
     def close(self) -> None:
         self.driver.quit()
