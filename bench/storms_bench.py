@@ -89,7 +89,7 @@ def main() -> None:
         cluster.start()
         leader = cluster.wait_for_leader()
         create_probes(leader.http_addr, url)
-        begin = int(time.time()) + 5 + options.servers * options.jobs // 700
+        begin = int(time.time()) + 15 + options.servers * options.jobs // 700
         parents, dependents = make_storm(options, url, begin)
         create_jobs(leader.http_addr, parents)
         create_jobs(leader.http_addr, dependents)
