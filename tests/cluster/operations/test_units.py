@@ -308,3 +308,22 @@ def test_a_service_is_installed_repaired_and_removed(tmp_path: Path) -> None:
         sh(f"{dkron} service uninstall; test -s /var/lib/dkron/store.db; test ! -L {dkron}")
         assert sh("systemctl show --value -p LoadState dkron-server") == "not-found"
         assert sh("grep encrypt /etc/dkron/dkron.yml") == key
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_a_service_with_a_join_token_dials_out(tmp_path: Path) -> None:
+    dkron = f"env PYTHONPATH={ROOT} {sys.executable} -P -m dkronpy"
+    with systemd_with_checkout(tmp_path) as systemd:
+        sh = Machine(systemd, "dkron-agent").sh
+        sh("mount -t tmpfs -o mode=755 none /usr/local/bin")
+        sh(f"systemd-run {dkron} agent --server --data-dir /var/server --encrypt $({dkron} keygen)")
+        sh(f"{dkron} status --wait")
+        line = sh(f"{dkron} cluster join-command --agent --service --node shop --tag role=shop")
+        sh(line.replace("dkron", dkron, 1))
+        sh(f"{dkron} job create who --command whoami --tag role=shop")
+        assert sh(f"{dkron} job run who --follow") == "dkron-job"
+        sh("systemctl restart dkron-agent")
+        assert sh(f"{dkron} job run who --follow") == "dkron-job"
+        assert "dials out" in sh(f"{dkron} members --format pretty")
+        sh("! grep -r encrypt /etc/dkron")
