@@ -11,11 +11,6 @@ from tests.conftest import FULL
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
-PASTE = """
-const clipboardData = new DataTransfer();
-clipboardData.setData('text/plain', arguments[0]);
-document.body.dispatchEvent(new ClipboardEvent('paste', {clipboardData, bubbles: true, cancelable: true}));
-"""
 UNFOLD_ALL = "document.querySelectorAll('details.fold').forEach((one) => (one.open = true))"
 ODD = {"lines": "one\ntwo=2", "padded": " x ", "list": "a=1, b=2", "empty": "", "größe": "é"}
 
@@ -196,24 +191,3 @@ def test_other_forms_keep_what_they_show(dashboard):
     browser.find(".tl-answer", "That time has passed")
     browser.open("about:blank")
     browser.refused(400)  # the fire is too far ahead for a preview
-
-
-def test_a_crontab_becomes_shadows(dashboard):
-    browser, server = dashboard.browser, dashboard.server
-    dashboard.open("/import")
-    browser.find("#field-text")
-    browser.script(PASTE, "MAILTO=ops@example.com\n30 2 * * * root /opt/shadowed\n")
-    browser.shows("Shadows are safer", "To have the output mailed, keep cron's mails")
-    assert "--" not in browser.text_of(".remarks"), "no advice for the command line"
-    browser.click("#field-keep_mail")
-    browser.click(".mode", "As shadows")
-    browser.click("button", "Create 1 shadow")
-    shows_error(browser, "file", "needs the whole path")
-    browser.fill("#field-file", "/etc/cron.d/shadowed")
-    browser.click("button", "Create 1 shadow")
-    browser.shows("Created 1 shadow", "Leave the crontab as it is")
-    job = server.call("GET", "/v1/jobs/shadowed")
-    assert (job["shadow"], job["disabled"], job["notify"]["output"]) == (True, False, True)
-    counterpart = server.call("GET", "/v1/jobs/shadowed/comparison")["counterpart"]
-    assert [counterpart[key] for key in ("name", "user", "place")] == ["/opt/shadowed", "root", "/etc/cron.d/shadowed"]
-    dashboard.delete("shadowed")

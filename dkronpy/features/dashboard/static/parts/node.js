@@ -13,7 +13,7 @@ export function NodeState({ node }) {
 export const addressOf = (node) => (node.connection === 'outbound' ? `dials out${node.address && ` from ${node.address}`}` : node.address);
 
 /** Tags that every node has, which are hidden. */
-const DULL = new Set(['node', 'rpc_addr', 'port', 'dkron_rpc_addr', 'http_addr', 'http_scheme', 'version', 'dkron_version', 'dkron_server', 'dkron_executors', 'dkron_store', 'dkron_connection', 'dkron_timezone', 'server', 'role']);
+const DULL = new Set(['node', 'rpc_addr', 'port', 'dkron_rpc_addr', 'http_addr', 'http_scheme', 'version', 'dkron_version', 'dkron_server', 'dkron_executors', 'dkron_store', 'dkron_connection', 'dkron_protocol', 'dkron_timezone', 'server', 'role']);
 
 export function Tags({ tags, all = false }) {
   const shown = Object.entries(tags ?? {}).filter(([key, value]) => all || !DULL.has(key) || (key === 'role' && value !== 'dkron'));

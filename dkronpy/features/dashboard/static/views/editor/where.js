@@ -9,7 +9,7 @@ import { useSettled } from './preview.js';
 const MODES = { one: 'On one of…', node: 'On this node…', each: 'On each of…', all: 'On all nodes' };
 
 /** Tags that say something about a node, not what it is for. */
-const TOLD = new Set(['node', 'server', 'version', 'rpc_addr', 'port', 'http_addr', 'http_scheme', 'dkron_version', 'dkron_rpc_addr', 'dkron_executors', 'dkron_store', 'dkron_timezone']);
+const TOLD = new Set(['node', 'server', 'version', 'rpc_addr', 'port', 'http_addr', 'http_scheme', 'dkron_version', 'dkron_rpc_addr', 'dkron_executors', 'dkron_store', 'dkron_timezone', 'dkron_connection', 'dkron_protocol']);
 
 /** `hint` helps to choose a single node. */
 export function Where({ form, hint = '' }) {
