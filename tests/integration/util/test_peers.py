@@ -40,6 +40,7 @@ def test_a_caller_that_has_hung_up_is_not_root(resets: bool) -> None:
     """The kernel reports user 0 for a closed socket, and falls back to a listener on the port of one that is gone."""
     with socket.create_server(("127.0.0.1", 0)) as listener, socket_of_nobody() as caller, socket.socket() as later:
         caller.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", resets, 0))
+        caller.bind(("127.0.0.1", 0))  # `connect` could choose a port that other connections have, too.
         caller.connect(listener.getsockname())
         with listener.accept()[0] as accepted:
             seen = connection(accepted)

@@ -31,6 +31,7 @@ from dkronpy.storage.catalog.kinds import OnStandby
 from tests.conftest import sample
 from tests.simulation.features.test_on_call import words
 from tests.simulation.regions import Outside, Region, pair, region
+from tests.support.features.removable import needs_all_features
 from tests.support.virtual_time import on_virtual_clocks
 
 BEGIN = 1_800_001_020 * SECOND
@@ -244,6 +245,7 @@ def test_after_switches_both_clusters_equal_one_that_never_switched(minutes: Col
         assert flat(found) == flat(expected)
 
 
+@needs_all_features
 def test_each_kind_of_record_is_copied_or_known_to_stay() -> None:
     """Whoever adds a kind has to decide this, and to name it in docs/reference/standby.md."""
     keys = Keys("dkron", FEATURE_KINDS)

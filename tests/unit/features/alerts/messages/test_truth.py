@@ -20,6 +20,7 @@ from dkronpy.storage.catalog.tables import Versioned
 from tests.conftest import seeds
 from tests.support.agents.host import health_checks
 from tests.support.features.notifying import DAY, DUE, HOUR, MINUTE, NOW, World, failed, notification
+from tests.support.features.removable import needs_all_features
 from tests.support.mentions import Mentions
 
 GONE: dict[str, Any] = {"problem": OutageKind.FAULT, "node": "n2", "detail": "The node n2 is gone. Check it."}
@@ -194,6 +195,7 @@ async def test_what_has_become_of_a_node() -> None:
     assert await world.text(about[0]) == Mentions("a did not run: n2 is drained … Start n2 again … node undrain n2")
 
 
+@needs_all_features
 async def test_every_alarm_has_words_for_its_end() -> None:
     page = (Path(__file__).parents[5] / "docs/reference/alarms.md").read_text()
     table = page[page.index("| Alarm |") :].partition("\n\n")[0]
