@@ -21,7 +21,7 @@ CRONTAB = (
     "@reboot /opt/warm-up\r\n"
     "0 25 * * * /opt/late"
 )
-_PASTE = """
+PASTE = """
 const clipboardData = new DataTransfer();
 clipboardData.setData('text/plain', arguments[0]);
 document.activeElement.dispatchEvent(new ClipboardEvent('paste', {clipboardData, bubbles: true, cancelable: true}));
@@ -48,7 +48,7 @@ def shows_no_error(browser: Browser) -> None:
 
 def test_the_page_asks_for_the_kind_of_cron(dashboard: Dashboard, empty: Agent) -> None:
     browser, hand = dashboard.browser, Hand(dashboard.browser)
-    browser.script(_PASTE, "0 2 * * * /opt/dump $(date +%F)\n0 3 * * * /opt/trim")
+    browser.script(PASTE, "0 2 * * * /opt/dump $(date +%F)\n0 3 * * * /opt/trim")
     browser.shows("Line 1: BusyBox's crond passes % on", "1 line that can’t be imported")
     hand.click("button", "Create 1 job")
     browser.shows("choose the cron that reads this crontab")
@@ -62,7 +62,7 @@ def test_the_page_asks_for_the_kind_of_cron(dashboard: Dashboard, empty: Agent) 
 
 def test_from_a_pasted_crontab_to_running_jobs_and_a_channel(dashboard: Dashboard, empty: Agent) -> None:
     browser, hand = dashboard.browser, Hand(dashboard.browser)
-    browser.script(_PASTE, CRONTAB)
+    browser.script(PASTE, CRONTAB)
     browser.shows("At 02:30 Next:", "leave it with cron", "Line 5 0 25 * * * /opt/late hour: '25' must be within 0-23")
     check_looks(browser)
     hand.click("button", "Create 2 jobs")

@@ -3,14 +3,9 @@
 import pytest
 
 from tests.cluster.dashboard.jobs.test_forms import shows_error
+from tests.cluster.dashboard.migration.test_paste import PASTE
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
-
-PASTE = """
-const clipboardData = new DataTransfer();
-clipboardData.setData('text/plain', arguments[0]);
-document.body.dispatchEvent(new ClipboardEvent('paste', {clipboardData, bubbles: true, cancelable: true}));
-"""
 
 
 def test_a_crontab_becomes_shadows(dashboard):

@@ -12,8 +12,11 @@ export function NodeState({ node }) {
 /** How the node is connected. */
 export const addressOf = (node) => (node.connection === 'outbound' ? `dials out${node.address && ` from ${node.address}`}` : node.address);
 
+/** Tags that say something about a node, not what it is for. */
+export const INTERNAL_TAGS = new Set(['node', 'server', 'version', 'rpc_addr', 'port', 'http_addr', 'http_scheme', 'dkron_version', 'dkron_rpc_addr', 'dkron_executors', 'dkron_store', 'dkron_timezone', 'dkron_connection', 'dkron_protocol']);
+
 /** Tags that every node has, which are hidden. */
-const DULL = new Set(['node', 'rpc_addr', 'port', 'dkron_rpc_addr', 'http_addr', 'http_scheme', 'version', 'dkron_version', 'dkron_server', 'dkron_executors', 'dkron_store', 'dkron_connection', 'dkron_protocol', 'dkron_timezone', 'server', 'role']);
+const DULL = new Set([...INTERNAL_TAGS, 'dkron_server', 'role']);
 
 export function Tags({ tags, all = false }) {
   const shown = Object.entries(tags ?? {}).filter(([key, value]) => all || !DULL.has(key) || (key === 'role' && value !== 'dkron'));

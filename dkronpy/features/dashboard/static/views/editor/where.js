@@ -2,14 +2,11 @@
 import { html } from '../../lib.js';
 import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
-import { allowing } from '../../parts/node.js';
+import { allowing, INTERNAL_TAGS } from '../../parts/node.js';
 import { isReady, tagged, tagsOf, whereOf } from './node-tags.js';
 import { useSettled } from './preview.js';
 
 const MODES = { one: 'On one of…', node: 'On this node…', each: 'On each of…', all: 'On all nodes' };
-
-/** Tags that say something about a node, not what it is for. */
-const TOLD = new Set(['node', 'server', 'version', 'rpc_addr', 'port', 'http_addr', 'http_scheme', 'dkron_version', 'dkron_rpc_addr', 'dkron_executors', 'dkron_store', 'dkron_timezone', 'dkron_connection', 'dkron_protocol']);
 
 /** `hint` helps to choose a single node. */
 export function Where({ form, hint = '' }) {
@@ -20,7 +17,7 @@ export function Where({ form, hint = '' }) {
   const { found, shared } = tagged(nodes);
   const byTags = whereOf(form.draft.tags);
   const where = byTags?.mode === 'all' && !form.draft.every_node ? { mode: 'one', tag: shared } : byTags;
-  const plain = Object.keys(found).filter((tag) => tag !== shared && !TOLD.has(tag.split('=')[0])).sort();
+  const plain = Object.keys(found).filter((tag) => tag !== shared && !INTERNAL_TAGS.has(tag.split('=')[0])).sort();
   const choices = { one: shared ? [shared, ...plain] : plain, each: plain.filter((tag) => !tag.includes(':')), node: nodes.map(({ name }) => `node=${name}`) };
   const turn = (changed) => form.changeAll({ ...form.draft, tags: tagsOf(changed), every_node: changed.mode === 'all' });
   const choose = (mode) => {
