@@ -16,6 +16,7 @@ ARGUMENTS = {
     "callbacks": "",
     "fires": "--seconds 10 --sweep",
     "api": "--seconds 5",
+    "files": "",
     "start": "",
     "idle": "",
     "slow_input": "--seconds 2",

@@ -3,6 +3,7 @@
 A node only gets at the files of the executions that it was given, and of their parents."""
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -12,7 +13,7 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.nodes.messages import ArchiveRequest, ArchiveResponse, Dispatch, DispatchRejected
 from dkronpy.core.model.runs import files
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
-from dkronpy.core.model.runs.files import FilesError
+from dkronpy.core.model.runs.files import MAX_OPEN_REQUESTS, FilesError
 from dkronpy.core.options.shell import read_files_limit
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import without_private_data
@@ -33,9 +34,10 @@ class FileRequests:
         self._history = resources.history
         self._scheduler = scheduler
         self._wake = wake
-        self._requests: dict[str, tuple[NodeSession, ArchiveRequest]] = {}
-        """The newest request of each node that waits. A node only asks again before the answer if it has given up."""
+        self._requests: dict[str, deque[tuple[NodeSession, ArchiveRequest]]] = {}
+        """The newest requests of each node that wait. A node only sends more after it has given up the older ones."""
         self._nodes = asyncio.Queue[str]()
+        """The nodes that have a request, in the order of their turns."""
 
     def admit(self, dispatch: Dispatch) -> bool:
         """Return whether a dispatch may be sent. Otherwise it fails, because its node would run it without files."""
@@ -50,8 +52,9 @@ class FileRequests:
 
     def add(self, session: NodeSession, request: ArchiveRequest) -> None:
         if session.node not in self._requests:
+            self._requests[session.node] = deque(maxlen=MAX_OPEN_REQUESTS)
             self._nodes.put_nowait(session.node)
-        self._requests[session.node] = session, request
+        self._requests[session.node].append((session, request))
 
     async def run(self) -> None:
         """Answer requests until cancelled."""
@@ -61,7 +64,12 @@ class FileRequests:
 
     async def _answer_requests(self) -> None:
         while True:
-            session, request = self._requests.pop(await self._nodes.get())
+            node = await self._nodes.get()
+            session, request = self._requests[node].popleft()
+            if self._requests[node]:
+                self._nodes.put_nowait(node)
+            else:
+                del self._requests[node]
             try:
                 response = ArchiveResponse(
                     request.number, await (self._read if request.parent else self._store)(request)

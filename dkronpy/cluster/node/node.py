@@ -16,6 +16,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from dkronpy.cluster.node.archive_requests import ArchiveRequests
 from dkronpy.cluster.node.dispatch_queue import DispatchQueue
 from dkronpy.cluster.node.file_transfers import FileTransfers
 from dkronpy.cluster.node.migration_requests import MigrationRequestHandler
@@ -76,7 +77,8 @@ class Node:
         self._lease_end = 0
         self._reporter = ExecutionReporter(self._send, lambda: self._send_to_leader is not None, lambda: self._client)
         self._executions = self._reporter.executions  # The reporter never replaces this dictionary.
-        self._files = FileTransfers(spool_dir, self._send, self._reporter.on_event)
+        self._archives = ArchiveRequests(self._send)
+        self._files = FileTransfers(spool_dir, self._archives, self._reporter.on_event)
         self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir, self._files.download)
         self._kills: list[tuple[float, messages.ExecutionKey, bool]] = []
         """The start time, key and `force` of each kill that has just arrived."""
@@ -228,7 +230,7 @@ class Node:
         self._on_session_end = on_end
         self._send_inventory()
         self._request_lease()
-        self._files.on_session_start(message.protocol_level)
+        self._archives.on_session_start(message.protocol_level)
 
     def detach(self, session: str) -> None:
         """End this session, unless another one has replaced it."""
@@ -242,7 +244,7 @@ class Node:
         self._lease_end = 0
         self._dispatches.clear()
         self._migration_requests.cancel_all()
-        self._files.on_session_end()
+        self._archives.on_session_end()
         if on_end is not None:
             on_end()
 
@@ -297,7 +299,7 @@ class Node:
             case messages.ResultsStored(keys):
                 self._reporter.on_results_stored(keys)
             case messages.ArchiveResponse():
-                self._files.receive(message)
+                self._archives.receive(message)
             case messages.MigrationRequestPart():
                 self._migration_requests.receive(message)
             case Attach():

@@ -18,6 +18,8 @@ MAX_NAME_CHARS: Final = 200
 MAX_INDEX_BYTES: Final = 1 << 20
 MAX_PART_BYTES: Final = 1 << 20
 """An archive is sent, written and read in parts of at most this size."""
+MAX_OPEN_REQUESTS: Final = 4
+"""A node waits for the leader's answer to at most this many parts."""
 NO_FILES_IN_STORE: Final = "the history `store` can't keep files: set the servers' history to a database"
 _LENGTH_BYTES: Final = 4
 
