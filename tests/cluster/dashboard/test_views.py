@@ -151,13 +151,7 @@ def test_a_download_has_all_stored_output(dashboard: Dashboard) -> None:
         found = dashboard.server.call("PUT", f"{record}/output?offset={offset}", text)
     dashboard.open(f"/jobs/gappy/executions/{found['execution']}")
     browser.shows('"two"')
-    browser.script("""
-        const make = URL.createObjectURL;
-        URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return make(blob); };
-        HTMLAnchorElement.prototype.click = () => {}; // or the browser would save the file in the checkout
-    """)
-    browser.click('button[aria-label="Download"]')
-    assert browser.until("window.saved") == (
+    assert browser.download('button[aria-label="Download"]')[1] == (
         '"one"\ndkron: 95 bytes are missing here; to keep more, raise retention.output\n"two"'
     )
 

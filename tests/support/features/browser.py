@@ -229,6 +229,18 @@ class Browser:
         """Wait until a JavaScript expression is true."""
         return until(lambda: self.script(f"return {condition}"), within, condition)
 
+    def download(self, selector: str) -> tuple[str, str]:
+        """Click a button, and return the name and the text of the file that it saves. Nothing reaches the disk."""
+        self.script("""
+            const make = URL.createObjectURL;
+            let made;
+            URL.createObjectURL = (blob) => make((made = blob));
+            HTMLAnchorElement.prototype.click = async function () { window.saved = [this.download, await made.text()]; };
+        """)
+        self.click(selector)
+        name, text = self.until("window.saved")
+        return name, text
+
     def takes(self, address: str, selector: str, containing: str) -> float:
         """Go to another view, wait until it shows the element, and return the seconds this took in the page."""
         return self.driver.execute_async_script(_TAKES, address, selector, containing)
