@@ -235,7 +235,9 @@ class Browser:
             const make = URL.createObjectURL;
             let made;
             URL.createObjectURL = (blob) => make((made = blob));
-            HTMLAnchorElement.prototype.click = async function () { window.saved = [this.download, await made.text()]; };
+            HTMLAnchorElement.prototype.click = async function () {
+              window.saved = [this.download, await made.text()];
+            };
         """)
         self.click(selector)
         name, text = self.until("window.saved")
