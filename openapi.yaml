@@ -7982,7 +7982,7 @@ components:
         notes:
           type: array
           items: {type: string}
-          description: What else its new name changes.
+          description: What else changes, such as runs that end.
     Approval:
       type: object
       description: A run that waits for approval, and what it would run with.

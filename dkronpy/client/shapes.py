@@ -65,7 +65,7 @@ class Applied(TypedDict):
     placement: NotRequired[Placement]
     """Where the job runs, unless it is disabled or was not written."""
     notes: NotRequired[list[str]]
-    """What else its new name changes."""
+    """What else changes, such as runs that end."""
 
 
 class Approval(TypedDict):

@@ -125,6 +125,7 @@ def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
     _refuse(job, ("defaults",), "belongs beside jobs, at the top of the file. Steps get the fields of their chain")
     outer = [defaults] if defaults else []
     if "steps" not in job.fields:
+        _refuse(job, ("step",), "unknown field; did you mean steps?")
         return [_combine([job, *outer])]
     _refuse(job, _WORK, "can't be combined with steps: make it a step")
     chain = _name_of(job)
@@ -136,6 +137,7 @@ def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
     for step in steps:
         fields = {**step.fields, "name": names[_name_of(step)]}
         fields |= {key: _rename_parents(fields[key], names) for key in ("depends_on", "parent_job") if key in fields}
+        _check_former_name(job, step)
         if former := job.fields.get("renamed_from"):
             fields.setdefault("renamed_from", f"{former}-{_name_of(step)}")
         inherited = [job, *outer]
@@ -147,6 +149,16 @@ def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
         inherited[0] = Part(job.path, _without(inherited[0].fields, ("steps",)))
         jobs.append(_combine([Part(step.path, fields), *inherited])._replace(chain=chain))
     return jobs
+
+
+def _check_former_name(chain: Part, step: Part) -> None:
+    """A bare name could mean a step, or an unrelated job that the step would then overwrite."""
+    name = _name_of(chain)
+    former_chain = chain.fields.get("renamed_from") or name
+    if (former := step.fields.get("renamed_from")) and not str(former).startswith((f"{name}-", f"{former_chain}-")):
+        fix = f"write the whole name, {former_chain}-{former}"
+        other_fix = f"To make another job a step, first run dkron job rename {former} {name}-{_name_of(step)}"
+        raise ShortFormError((*step.path, "renamed_from"), f"{fix}. {other_fix}")
 
 
 def _refuse(part: Part, names: Sequence[str], problem: str) -> None:

@@ -43,6 +43,7 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
 
 _SHOWN_FIRES: Final = 3
@@ -81,7 +82,7 @@ class AppliedSchema(msgspec.Struct, frozen=True):
     placement: PlacementSchema | UnsetType
     """Where the job runs, unless it is disabled or was not written."""
     notes: list[str] | UnsetType
-    """What else its new name changes."""
+    """What else changes, such as runs that end."""
 
 
 async def read_bulk_json(request: Request) -> Any:
@@ -203,6 +204,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             batches += reversed(validation.order_in_batches({name: plan.job for name, plan in removals.items()}, None))
         if body.strict:
             apply_plan.require_no_warnings(plans, removals)
+        for plan in chain(plans.values(), removals.values()):
+            plan.ended_runs = apply_plan.find_ended_runs(plan, self._mirror)
         return [
             part for names in batches for part in _split_batch([plans.get(name) or removals[name] for name in names])
         ]
@@ -273,9 +276,11 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             }
         placement = UNSET if plan.problem or plan.job.disabled else placements.describe(plan.job)
         problem = plan.problem or UNSET
-        notes = [*plan.notes] or UNSET
+        notes = [*plan.notes]
+        if plan.ended_runs and not plan.problem:
+            notes.append(f"the change ends its waiting runs, because they need approval: {join_names(plan.ended_runs)}")
         return AppliedSchema(
-            "job", name, plan.action, changes, fires, problem, plan.warnings or UNSET, placement, notes
+            "job", name, plan.action, changes, fires, problem, plan.warnings or UNSET, placement, notes or UNSET
         )
 
 

@@ -13,10 +13,12 @@ from dkronpy.api.jobs.file_checks import find_former_names, strict_message
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
 from dkronpy.core.model.apply_request import ApplyRequest
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.fields import (
     SpecError,
 )
+from dkronpy.storage.catalog.job_names import unfinished_executions
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.renames import was_renamed
@@ -41,6 +43,7 @@ class JobPlan:
     """Empty unless the job is still to be renamed."""
     problem: str = ""
     notes: Sequence[str] = ()
+    ended_runs: Sequence[str] = ()
 
     def warn(self, field: str, message: str) -> None:
         if field not in self.job.intended:
@@ -63,6 +66,14 @@ def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, Job
             errors.append((f"jobs.{index}", plan.problem))
     if errors:
         raise SpecError(errors[:MAX_ERRORS])
+
+
+def find_ended_runs(plan: JobPlan, mirror: Mirror) -> Sequence[str]:
+    """Return the ids of the runs that the edit ends, because an approval only holds for one definition."""
+    if plan.stored is None or plan.action == "unchanged" or plan.stored.value.approval is None:
+        return ()
+    unfinished = unfinished_executions(mirror, plan.stored.value.name)
+    return sorted({str(each.group) for each in unfinished if each.state is ExecutionState.QUEUED})
 
 
 def warn_about_sets(plan: JobPlan, others: Mapping[str, Versioned[Job]]) -> None:

@@ -50,8 +50,13 @@ def note_disabled(context: CommandContext, job: str) -> None:
     unfinished = _fetch(context, job, lambda: list_unfinished(context, job))
     if any(each["trigger"] == "backfill" for each in unfinished):
         context.note(f"The backfill of {job} continues. To end it: dkron backfill cancel {job}")
-    continuing = [each for each in unfinished if each["attempt"] or each["trigger"] not in ("schedule", "parent")]
-    _note_continuing(context, job, continuing)
+    _note_continuing(context, job, [*filter(_outlasts_disabling, unfinished)])
+
+
+def _outlasts_disabling(execution: Execution) -> bool:
+    if execution["state"] == "queued" and (execution["reason"] == "approval" or "answer" in execution):
+        return False
+    return execution["attempt"] > 0 or execution["trigger"] not in ("schedule", "parent")
 
 
 def note_disabled_by_changes(context: CommandContext, rows: Iterable[Mapping[str, Any]]) -> None:

@@ -40,6 +40,8 @@ def _download(context: CommandContext, file: RunFile, directory: Path) -> None:
     path = directory / file["name"]
     if not path.resolve().is_relative_to(directory.resolve()):
         raise CommandError(f"{file['name']!r} would be outside {directory}: choose an empty directory")
+    if path.parent.is_file():
+        raise CommandError(f"can't write {path}: {path.parent} is a file; choose an empty directory")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         target = path.open("xb")

@@ -209,9 +209,10 @@ def await_run(context: CommandContext, arguments: Namespace, group: int) -> int:
 def _print_next_steps(context: CommandContext, job: str, group: int, *, failed: bool) -> None:
     try:
         dependents = context.client.job(job)["dependent_jobs"]
+        executions = context.client.run_result(job, group, output=False)["executions"] if failed else ()
     except NotFound, Unreachable, Unavailable:
         return  # An ephemeral job is gone by now, and mere advice must not change the exit code.
-    if failed:
+    if failed and not any(each["reason"] == "missing_data" for each in executions):  # A rerun would lack it, too.
         context.note(f"  Run it again: dkron job rerun {job} {group}")
     if dependents:
         context.warn(f"other jobs run after {job}; add --chain to follow them too")

@@ -101,3 +101,9 @@ def test_a_backup_has_the_files(server, tmp_path) -> None:
             assert b"".join(client.file("export", restored.executions("export")[0]["id"], "a.bin")) == DATA
     finally:
         restored.clean_up()
+
+
+def test_a_step_that_is_started_without_its_parent_suggests_no_useless_rerun(server) -> None:
+    printed = dkron(server, "job", "run", "load", "--follow", "--format=pretty", code=5)
+    assert "no parent has started this run" in printed
+    assert "Run it again" not in printed

@@ -121,12 +121,15 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.
-    if arguments.dry_run or problems or any(plan.old != plan.new for plan in plans):
-        rows = _send_jobs(context, jobs, options, problems, dry_run=True, plans=plans)
     former_steps = find_former_steps(context, jobs)
+    if arguments.dry_run or problems or former_steps or any(plan.old != plan.new for plan in plans):
+        rows = _send_jobs(context, jobs, options, problems, dry_run=True, plans=plans)
+    leftovers = _describe_leftovers(former_steps, rows)
+    if leftovers and arguments.strict:
+        raise UsageError("nothing was written: the files have warnings", leftovers)
     if arguments.dry_run:
         _print_dry_run(context, jobs, plans, rows)
-        _note_surprises(context, jobs, former_steps, rows)
+        _note_surprises(context, jobs, leftovers)
         return ExitCode.OK
     results: list[Any] = []
     try:
@@ -140,22 +143,27 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
         if results:
             print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
             note_disabled_by_changes(context, results)
-    _note_surprises(context, jobs, former_steps, results)
+    _note_surprises(context, jobs, _describe_leftovers(former_steps, results))
     if failed := [row for row in results if row["action"] == "failed"]:
         hint = f"{len(failed)} jobs were not written: apply again"
         raise CommandError(failed[0]["problem"], ExitCode.UNREACHABLE, (hint,))
     return ExitCode.FAILED if any("problem" in row for row in results) else ExitCode.OK
 
 
-def _note_surprises(
-    context: CommandContext, jobs: Sequence[FileObject], former_steps: Sequence[str], rows: Sequence[Any]
-) -> None:
+def _describe_leftovers(former_steps: Sequence[str], rows: Sequence[Any]) -> list[str]:
+    removed = {row["name"] for row in rows if row["action"] in ("pruned", "deleted")}
+    return [
+        f"{name} is not among the steps, but still runs: disable or delete it, or apply its file, too"
+        for name in former_steps
+        if name not in removed
+    ]
+
+
+def _note_surprises(context: CommandContext, jobs: Sequence[FileObject], leftovers: Sequence[str]) -> None:
     """Name the jobs that won't run although they are in the files, and the steps that will although they aren't."""
     note_manual_jobs(context, jobs)
-    removed = {row["name"] for row in rows if row["action"] in ("pruned", "deleted")}
-    for name in former_steps:
-        if name not in removed:
-            context.warn(f"warning: {name} is not among the steps, but still runs: dkron job delete {name} removes it")
+    for leftover in leftovers:
+        context.warn(f"warning: {leftover}")
 
 
 def _print_dry_run(

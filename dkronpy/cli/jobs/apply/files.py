@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 from dkronpy.cli.base.context import CommandContext, UsageError, as_usage_error
 from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.cli.jobs.scripts import embed_script, find_local_file
-from dkronpy.client import Job
+from dkronpy.client import Job, NotFound
 from dkronpy.core.options.script_fields import expand_script
 from dkronpy.util.plain_text import join_names
 
@@ -150,6 +150,8 @@ def _wraps_jobs(document: FileObject) -> bool:
         return False
     elif not isinstance(jobs, list):
         problem = "jobs: must be a list of jobs, each with a name"
+    elif others == "default":
+        problem = "default: unknown field; did you mean defaults?"
     elif others:
         problem = f"remove {others}, or move under defaults what all jobs share"
     else:
@@ -235,13 +237,14 @@ def note_manual_jobs(context: CommandContext, jobs: Sequence[FileObject]) -> Non
 
 
 def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> list[str]:
-    """Return the enabled jobs that are named like steps of these chains and tied to one, but are in no file."""
+    """Return the enabled jobs that are in no file, but are named like one of these chains, or like its steps and tied
+    to one."""
     chains = {job.value["name"]: job.written.chain for job in jobs if job.written and job.written.chain}
     if not chains:
         return []
     known = {str(job.value.get(field)) for job in jobs for field in ("name", "renamed_from")}
     graph = {job["name"]: job for job in context.client.graph() if not job["disabled"]}
-    former: list[str] = []
+    former = [chain for chain in sorted({*chains.values()} - known) if _is_enabled(context, chain)]
     queue = [*chains.items()]
     for name, chain in queue:
         tied = [*graph[name]["children"], *(each["job"] for each in graph[name]["parents"])] if name in graph else []
@@ -251,6 +254,13 @@ def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> li
                 former.append(other)
                 queue.append((other, chain))
     return former
+
+
+def _is_enabled(context: CommandContext, name: str) -> bool:
+    try:
+        return not context.client.job(name)["disabled"]
+    except NotFound:
+        return False
 
 
 def locate_warnings(plans: Sequence[PlannedChange]) -> list[str]:

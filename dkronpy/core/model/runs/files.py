@@ -66,7 +66,8 @@ def describe_loss(reason: object) -> str:
 def check_name(name: str) -> None:
     """Raise FilesError unless the name is a plain path that stays within a directory."""
     if len(name) > MAX_NAME_CHARS or not name.isprintable() or not {"", ".", ".."}.isdisjoint(name.split("/")):
-        raise FilesError(f"{name[:80]!r} is no valid name: use at most {MAX_NAME_CHARS} printable characters")
+        fix = f"use UTF-8, and at most {MAX_NAME_CHARS} printable characters"
+        raise FilesError(f"{name[:80]!r} is no valid name: {fix}")
 
 
 def encode_index(entries: Sequence[FileEntry]) -> bytes:

@@ -88,6 +88,17 @@ async def test_no_answer_is_taken_in_advance_too_late_or_after_an_edit(node, sig
     assert not node.mirror.table(ANSWERS)
 
 
+@pytest.mark.parametrize("dry_run", [True, False])
+async def test_applying_an_edit_names_the_runs_that_it_ends(signed_in, dry_run):
+    async def apply(job):
+        return (await (await signed_in.admin.post("/v1/apply", json={"jobs": [job], "dry_run": dry_run})).json())[0]
+
+    job = await (await signed_in.admin.get("/v1/jobs/payout")).json()
+    assert "notes" not in await apply(job)
+    [note] = (await apply(job | {"owner": "me"}))["notes"]
+    assert note.endswith(f"need approval: {NOW}")
+
+
 async def test_a_job_that_could_not_wait_is_refused(signed_in):
     external = job("far", executor="external", executor_config={}, approval="finance")
     await problem(await signed_in.admin.put("/v1/jobs/far", json=external), 400, "approval")

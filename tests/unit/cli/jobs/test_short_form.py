@@ -131,6 +131,20 @@ def test_a_chain_is_renamed_as_a_whole(stored):
     assert jobs.keys() == {"new-extract", "new-load", "new-undo"}
 
 
+def test_a_step_is_renamed_from_its_whole_name(stored):
+    stored(CHAIN)
+    jobs = stored(CHAIN.replace("name: load", "name: store\n    renamed_from: etl-load"))
+    assert jobs.keys() == {"etl-extract", "etl-store", "etl-undo"}
+
+
+def test_a_job_that_is_split_into_steps_is_reported_until_it_is_disabled(client, apply):
+    apply("name: etl\nschedule: '@daily'\ncommand: x")
+    assert (apply(CHAIN, "--strict").code, len(client.jobs())) == (2, 1)
+    assert "etl is not among the steps" in apply(CHAIN).err
+    client.set_disabled("etl", True)
+    assert apply(CHAIN, "--strict").code == 0
+
+
 @pytest.mark.parametrize("removed", "abc")
 def test_a_removed_step_is_reported_unless_it_is_pruned(client, apply, removed):
     def chain(names):
@@ -139,7 +153,8 @@ def test_a_removed_step_is_reported_unless_it_is_pruned(client, apply, removed):
     apply(chain("abc"), "--set", "s")
     shorter = chain("abc".replace(removed, ""))
     assert f"x-{removed} is not among the steps" in apply(shorter, "--set", "s", "--dry-run").err
-    assert "not among" not in apply(shorter, "--set", "s", "--prune").err
+    assert apply(shorter, "--set", "s", "--strict").code == 2
+    assert "not among" not in apply(shorter, "--set", "s", "--prune", "--strict").err
     assert client.job(f"x-{removed}")["disabled"]
 
 
@@ -170,6 +185,9 @@ def test_a_removed_step_is_reported_unless_it_is_pruned(client, apply, removed):
         (CHAIN.replace("command: echo 1", "depends_on: x"), "line 8: depends_on: the chain already says"),
         (CHAIN.replace("name: undo", "name: load"), "line 12: etl-load: is also in…line 9"),
         (CHAIN.replace("name: load", "owner: me"), "line 9: name: is missing"),
+        (CHAIN.replace("timeout: 1h", "renamed_from: store"), "line 11: renamed_from: write the whole name, etl-store"),
+        ("name: a\nstep: [{name: b, command: x}]", "line 2: step: unknown field; did you mean steps?"),
+        ("default: {retries: 1}\njobs: []", "line 1: default: unknown field; did you mean defaults?"),
         ("name: a\nsteps: [make, make test]", "line 2: steps: must be a list of objects"),
         ('{"name": "a", "command": "x"}\n{"name": "b", "command": "x", "timeout": "soon"}', "document 2: b: timeout"),
     ],
