@@ -312,7 +312,9 @@ class ExecutionManager(ExecutionListener):
         self._emit(execution.ended)
 
     def _needs_packing(self, execution: LocalExecution) -> bool:
-        return execution.is_receiving_files or not self._files.remove_empty_directories(execution.key[0], execution.id)
+        if execution.is_receiving_files:
+            return True
+        return not self._files.remove_empty_directories(execution.key[0], execution.id, execution.main)
 
     def _pack_files(self, execution: LocalExecution, finish: Callable[[], None]) -> None:
         """Pack the job's files in the background, and then call `finish`. After a crash, the next runner does it."""

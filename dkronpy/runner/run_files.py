@@ -21,14 +21,14 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VARIABLE
+from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VARIABLE, find_file_options
 from dkronpy.core.options.script import Script
 from dkronpy.runner.archives import archive_path, inbox_path, pack
 from dkronpy.runner.directories import delete_directory, read_result_file
 from dkronpy.runner.spare_directories import SpareDirectories
 from dkronpy.runner.spool import Spool, spool_name
 from dkronpy.runner.system.mounts import touches_drive
-from dkronpy.runner.system.process import UnixAccount
+from dkronpy.runner.system.process import MainProcess, UnixAccount, has_process_group
 
 log = logging.getLogger(__name__)
 
@@ -91,7 +91,7 @@ class RunFiles:
         """Return the directory for an execution's files. Raises OSError."""
         if not os.access(self._root, os.F_OK):  # not in the constructor: a runner must also start on a full disk
             os.makedirs(self._root, 0o700, exist_ok=True)
-        if not (script or dispatch.parents or account):
+        if not (script or dispatch.parents or account or find_file_options(dispatch.config)):
             return self._root
         name = spool_name(dispatch.key)
         base = _find_temporary_directory(drives) if account else self._root
@@ -113,9 +113,10 @@ class RunFiles:
         """Return what the job has left in `$RETURN_DATA_FILE` as JSON, and any problem with it."""
         return read_result_file(Path(self._find_directory(name) or self._root, name))
 
-    def remove_empty_directories(self, job: str, name: str) -> bool:
+    def remove_empty_directories(self, job: str, name: str, main: MainProcess | None) -> bool:
         """Return whether the job has left no files, and has none of its parents."""
-        if self._spares.put(job, f"{self._root}/{name}{_RETURN_SUFFIX}"):
+        # A process that the run has left behind could put its files among those of the job's next run.
+        if not (main and has_process_group(main)) and self._spares.put(job, f"{self._root}/{name}{_RETURN_SUFFIX}"):
             return True
         for path in self._list_directories(name):
             try:

@@ -261,6 +261,15 @@ def find_main_process(mark: str) -> MainProcess | None:
     return None if oldest is None else MainProcess(oldest.pid, oldest.ticks, oldest.ticks)
 
 
+def has_process_group(main: MainProcess) -> bool:
+    """Return whether any process is still in the group that the main process has founded."""
+    try:
+        os.killpg(main.pid, 0)
+    except OSError as error:
+        return not isinstance(error, ProcessLookupError)
+    return True
+
+
 def signal_process_tree(main: MainProcess, mark: str, cgroup: RunCgroup | None, signum: signal.Signals) -> list[int]:
     """Send a signal to every live process of an execution, and return their pids. The main process's group comes first,
     then the others one by one. Stopped processes are resumed, so that they can handle the signal."""

@@ -87,3 +87,13 @@ async def test_files_outlive_runners(agent: Agent) -> None:
     await agent.kill_runner()
     await agent.connect()
     assert await unpack(agent, agent.status(key).ended) == {"a": b"a\n"}
+
+
+@pytest.mark.parametrize("is_named", [True, False])
+async def test_a_process_that_is_left_behind_puts_no_file_into_the_next_run(agent: Agent, is_named: bool) -> None:
+    go, done = fifo(agent, "go"), fifo(agent, "done")
+    late = f"sh -c 'read go < {go}; echo > late.csv; echo > {done}' > /dev/null 2>&1 &"
+    (script := agent.spool.parent / "script").write_text(f'cd "$RETURN_FILES_DIR"; {late}')
+    await agent.run(f'cd "$RETURN_FILES_DIR"; setsid {late}' if is_named else f"sh {script}")
+    ended = await agent.run(f"echo > {go}; read done < {done}")
+    assert (ended.state, ended.files_size) == (ExecutionState.SUCCESS, 0)
