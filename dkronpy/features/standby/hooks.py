@@ -19,7 +19,7 @@ _REPLICATED_RESOURCES: Final = frozenset([
     "pause", "unpause", "trials",
 ])  # fmt: skip
 """Requests to these resources start runs, or change records that the next copy would overwrite."""
-_LOCAL_REQUEST_PATTERN: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
+_LOCAL_REQUEST_PATTERN: Final = re.compile(r"/executions|/records/|/(approve|reject)$|^DELETE .*/backfill$")
 """These requests are allowed nevertheless, because they concern the standby's own runs or cancel a backfill."""
 
 

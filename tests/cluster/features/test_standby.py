@@ -191,6 +191,18 @@ def test_the_standby_takes_over_when_the_first_is_killed(pair: Pair, witness: Wi
     assert missed <= fires(pair, "strict", "missed")
 
 
+def test_a_run_that_waits_during_a_switch_is_approved_on_the_old_cluster(pair: Pair) -> None:
+    east, west = pair
+    east.job("payout", "true", approval="admin")
+    run = east.run("payout")
+    west.start()
+    until(lambda: standby(west)["copied_at"] and east.get("/v1/approvals"), 60, "the run waits, and jobs are copied")
+    west.post("/v1/standby/promote")
+    assert standby(east)["standby"]
+    east.post(f"/v1/jobs/payout/runs/{run}/approve", {})
+    assert east.ended("payout", run)["success"]
+
+
 def test_a_frozen_first_cluster_does_not_catch_up_what_the_standby_has_run(pair: Pair) -> None:
     east, west = pair
     west.start()
