@@ -7,10 +7,10 @@ from itertools import starmap
 from pathlib import Path
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditEvent
-from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Pause
+from dkronpy.core.model.records import LEASE_TIMEOUT_SECONDS, Pause, RunRecord
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
 from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
@@ -113,10 +113,22 @@ def _read_values(
         values = {key: value for key, value in values.items() if keys.split(key)[0] != keys.link.name}
     if (value := values.get(keys.epoch())) is not None:
         epoch = keys.epoch.decode(value)
-        values[keys.epoch()] = encode(msgspec.structs.replace(epoch, epoch=epoch.epoch + EPOCH_INCREMENT))
+        values[keys.epoch()] = encode(replace(epoch, epoch=epoch.epoch + EPOCH_INCREMENT))
     if (value := values.get(keys.zone())) is not None:
         values[keys.zone()] = encode(keys.zone.decode(value).pinned)  # The hosts may be different now.
+    for key, value in values.items():
+        if keys.split(key)[0] == keys.run.name:
+            values[key] = encode(_void_approvals(keys.run.decode(value)))
     return values
+
+
+def _void_approvals(run: RunRecord) -> RunRecord:
+    """Keep an approved run from starting anything, because it may have used its approval since the backup."""
+    executions = (
+        replace(each, approval=replace(each.approval, revision=0)) if each.approval and each.approval.at else each
+        for each in run.executions
+    )
+    return replace(run, executions=tuple(executions))
 
 
 async def _put_all(store: Store, values: Mapping[str, bytes], progress: Callable[[int], None] = lambda _: None) -> None:

@@ -3,6 +3,7 @@
 import pytest
 
 from dkronpy.core.model.dependency import Parent, ParentOutcome
+from dkronpy.core.model.job import Concurrency
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
@@ -54,6 +55,18 @@ def test_a_step_starts_only_if_its_variable_has_a_value() -> None:
     assert chain.store.states["clean"].status is JobStatus.FAILED
     chain.run("extract", data='{"batch":"42"}')
     assert len(chain.running("clean")) == 1
+
+
+@pytest.mark.parametrize("waits", ["retry", "queue"])
+def test_a_step_that_is_edited_while_it_waits_is_checked_again(waits) -> None:
+    chain = uses("true")
+    chain.change("clean", retries=int(waits == "retry"), concurrency=Concurrency.QUEUE)
+    for _ in range(2 if waits == "queue" else 1):
+        chain.run("extract")
+    chain.change("clean", executor_config={"shell": "true", "command": "rm -r /staging/$PARENT_DATA_BATCH"})
+    chain.end("clean", success=False)
+    assert not chain.running("clean")
+    assert [each.reason for each in results(chain, "clean")][-1] == Reason.MISSING_DATA
 
 
 def test_a_step_that_needs_data_is_not_started_by_hand() -> None:

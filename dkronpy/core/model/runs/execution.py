@@ -207,7 +207,7 @@ class Reason(StrEnum):
     NO_ANSWER = "no_answer"
     """Nobody has approved or rejected the run in time."""
     JOB_CHANGED = "job_changed"
-    """The job was edited before the execution started, and nobody has approved the new definition for this run."""
+    """The run's approval no longer holds, because the job was edited or restored before the execution started."""
 
 
 _MISSED_REASONS = frozenset(

@@ -36,7 +36,7 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.APPROVAL: "somebody has to approve it",
     Reason.REJECTED: "it was rejected",
     Reason.NO_ANSWER: "nobody approved or rejected it in time",
-    Reason.JOB_CHANGED: "the job was edited, and this run has no approval for the new definition",
+    Reason.JOB_CHANGED: "the job was edited or restored from a backup, and this run has no approval for that",
 }
 _WAITING_TEXTS: Final[dict[str, str]] = {
     **_REASON_TEXTS,

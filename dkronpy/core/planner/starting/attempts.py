@@ -17,7 +17,7 @@ from dkronpy.core.planner.results import endings
 from dkronpy.core.planner.results.dependents import remove_from_store
 from dkronpy.core.planner.results.executions import mark_lost
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.decisions import dispatch_execution, lacks_approval
+from dkronpy.core.planner.starting.decisions import dispatch_execution, find_edit_blocker
 from dkronpy.core.planner.starting.queued import is_stopped_by_disabling
 from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires
@@ -174,8 +174,8 @@ def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, exec
         result = killed_before_start(execution, now)
     elif not has_begun and is_stopped_by_disabling(scheduler, job, execution):
         result = Blocker(Reason.DISABLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
-    elif lacks_approval(job, execution):
-        result = Blocker(Reason.JOB_CHANGED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
+    elif blocker := find_edit_blocker(scheduler, job, execution):
+        result = blocker.apply_to(execution, ExecutionState.SKIPPED, finished=now)
     elif scheduler.is_from_trial_restore(execution.fire):
         result = Blocker(Reason.PAUSED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
     elif is_dispatch_expired(scheduler, job, execution, now):

@@ -13,6 +13,7 @@ from dkronpy.core.model.runs.execution import Execution, ParentRun
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, find_needed_parent_variables
 from dkronpy.core.options.http import HTTP_DESCRIPTION
+from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 from dkronpy.util.plain_text import join_names
 
@@ -70,6 +71,9 @@ def describe_missing_data(execution: Execution, job: Job, cluster_env: Container
     if lost := [run.job for run in readable if run.incomplete]:
         fix = "return less, as valid KEY=VALUE lines, JSON or files, and rerun that step"
         return f"the return data, files or parameters of {join_names(lost)} were lost: {fix}"
+    former = [run.job for run in parents if run.files and run.job not in job.parents]
+    if former and job.executor == SHELL_DESCRIPTION.name:
+        return f"{join_names(former)} has left files for this run, but is no longer its parent: start a new run"
     if not (needed := find_needed_parent_variables(job.executor_config.values())):
         return ""
     needed -= {*execution.env, *(parameter.name for parameter in job.parameters)}

@@ -30,7 +30,12 @@ from dkronpy.core.planner.results.endings import count_missed
 from dkronpy.core.planner.results.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.chain_variables import build_chain_env, build_parents_file, without_private_data
+from dkronpy.core.planner.starting.chain_variables import (
+    build_chain_env,
+    build_parents_file,
+    describe_missing_data,
+    without_private_data,
+)
 from dkronpy.core.planner.starting.local_dates import build_date_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from dkronpy.core.planner.step import Decision, PendingDispatch, Step
@@ -106,11 +111,14 @@ def _ask_for_approval(scheduler: SchedulerState, step: Step, job: Job, template:
     scheduler.observer.on_awaiting_approval(run)
 
 
-def lacks_approval(job: Job, run: Execution) -> bool:
-    """Return whether an execution must not start, because its run was not approved for this definition of the job."""
-    if run.approval is None:
-        return job.approval is not None
-    return not run.approval.at or run.approval.revision != job.since
+def find_edit_blocker(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    """Return why an execution that has waited must not start with the job's present definition, if anything."""
+    is_approved = run.approval is not None and run.approval.at and run.approval.revision == job.since
+    if (job.approval or run.approval) and not is_approved:
+        return Blocker(Reason.JOB_CHANGED)
+    if run.origin is not None and run.origin.parents and (missing := describe_missing_data(run, job, scheduler.env)):
+        return Blocker(Reason.MISSING_DATA, Obstacle(missing_data=missing))
+    return None
 
 
 def has_already_succeeded(scheduler: SchedulerState, run: Execution) -> bool:

@@ -26,8 +26,8 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.decisions import (
     ALREADY_SUCCEEDED,
     find_blocker,
+    find_edit_blocker,
     has_already_succeeded,
-    lacks_approval,
     launch_run,
 )
 from dkronpy.core.planner.step import Step
@@ -171,8 +171,8 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs, 
     if has_already_succeeded(scheduler, placeholder):
         skip_queued_run(scheduler, step, placeholder, ALREADY_SUCCEEDED, now)
         return True
-    if lacks_approval(job, placeholder):
-        skip_queued_run(scheduler, step, placeholder, Blocker(Reason.JOB_CHANGED), now)
+    if blocker := find_edit_blocker(scheduler, job, placeholder):
+        skip_queued_run(scheduler, step, placeholder, blocker, now)
         return True
     if find_blocker(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):

@@ -97,7 +97,7 @@ const REASONS = {
   approval: 'somebody has to approve it',
   rejected: 'somebody rejected it',
   no_answer: 'nobody approved or rejected it in time',
-  job_changed: 'the job was edited, and the run had no approval for that',
+  job_changed: 'the job was edited or restored, and the run had no approval for that',
 };
 /** What a run is waiting for. */
 const WAITING = {
