@@ -95,12 +95,12 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
 def required_nodes(scheduler: SchedulerState, job: Job, run: Execution) -> Sequence[str]:
     """Return the nodes that a rerun names, or that `same_node` asks for. Without any, the job's tags pick them."""
     named = () if run.origin is None else run.origin.nodes
-    if not job.same_node:
+    if named or not job.same_node:
         return named
     nodes = [node for parent in (run.origin.parents if run.origin else ()) for node in parent.nodes]
     if not nodes and (last := last_finished_execution(scheduler.state(job.parents[0]))):
-        return named or [parse_execution_id(last.id)[2]]
-    return [node for node in named if node in nodes] or nodes
+        return [parse_execution_id(last.id)[2]]
+    return nodes
 
 
 def _max_nodes(job: Job, run: Execution | None, nodes: Sequence[str]) -> int:

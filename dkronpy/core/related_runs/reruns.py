@@ -115,10 +115,11 @@ class NodeChoice(NamedTuple):
 
 def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], matches: MatchingNodes) -> NodeChoice:
     """Choose the nodes with these `names`, or else those that failed. If the job runs on only some of the matching
-    nodes, any can stand in for another. Raises RerunError."""
+    nodes, any can stand in for another, except with `same_node`. Raises RerunError."""
     if not names and not results:
         return NodeChoice()
     has_count = node_count(job) is not None
+    has_stand_ins = has_count and not job.same_node
     succeeded = [result.node for result in results if result.success]
     failed = [result.node for result in results if not result.success]
     if not results and not has_count:  # The run did not start, so every node has yet to do its part.
@@ -127,13 +128,13 @@ def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], 
     nodes = [node for node in wanted if node in matches.alive]
     unusable = [node for node in wanted if node not in nodes]
     problem = f"{join_names(unusable)} can't run the job now"
-    if has_count:
+    if has_stand_ins:
         nodes += [node for node in matches.alive if node not in (*nodes, *succeeded)][: len(unusable)]
     if not nodes or (names and unusable):
         fix = f"choose all nodes, or some of {join_names(matches.alive)}" if matches.alive else "start a node that can"
-        raise RerunError("nodes", f"{problem}: {fix}")
+        raise RerunError("nodes", f"{problem}: {'with same_node, wait for it' if job.same_node else fix}")
     left_out = [node for node in failed if node not in nodes]
-    if has_count:
+    if has_stand_ins:
         left_out = left_out[len(set(nodes).difference(failed, succeeded)) :]
     else:  # A node that has left, or no longer has the job's tags, can never make up for its failure.
         left_out = [node for node in left_out if node in matches.alive or node in dict(matches.absent)]

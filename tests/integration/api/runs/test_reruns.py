@@ -90,6 +90,15 @@ async def test_the_nodes_of_a_rerun(
     assert not node.mirror.triggers
 
 
+async def test_no_node_stands_in_for_one_that_same_node_asks_for(node: ApiNode, api: TestClient) -> None:
+    await create(api, "parent")
+    step = {"parent_job": "parent", "schedule": "", "same_node": True}
+    await prepare(node, api, ran("a"), ran("away"), tags={"role": "web:1"}, **step)
+    plan = await rerun(api, dry_run=True)
+    assert (plan["nodes"], plan["other_nodes"]) == (["a"], ["away"])
+    assert "wait for it" in await problem(await api.post(RERUN, json={"nodes": ["away"]}), 409)
+
+
 @pytest.mark.parametrize(
     ("execution", "job", "body", "status", "words"),
     [
