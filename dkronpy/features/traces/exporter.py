@@ -34,7 +34,7 @@ class _SdkLog(logging.Handler):
 
 
 def build_tracer(endpoint: str, node: str) -> RunTracer:
-    """Return a tracer that sends to `endpoint`, or else to where the variables say. Raises ValueError and OSError."""
+    """Return a tracer that sends to `endpoint`, or else to where the variables say. Raises if they are invalid."""
     sdk_log = logging.getLogger("opentelemetry")
     sdk_log.addHandler(_SdkLog(logging.WARNING))
     sdk_log.propagate = False
@@ -45,7 +45,8 @@ def build_tracer(endpoint: str, node: str) -> RunTracer:
 
 
 def _build_exporter(endpoint: str) -> SpanExporter:
-    protocol = os.environ.get("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL") or os.environ.get("OTEL_EXPORTER_OTLP_PROTOCOL")
+    given = os.environ.get("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL") or os.environ.get("OTEL_EXPORTER_OTLP_PROTOCOL", "")
+    protocol = given.lower()
     if protocol == "grpc" or (endpoint and "://" not in endpoint):  # Dkron takes HOST:PORT, and only speaks gRPC.
         from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter as GrpcExporter
 

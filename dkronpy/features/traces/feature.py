@@ -50,8 +50,11 @@ class TracesFeature(Feature):
         except ModuleNotFoundError as error:  # The variables may be meant for jobs, so the server still starts.
             log.warning("traces need a missing package (%s): pip install 'dkronpy[otel]'", error)
             return
-        except (ValueError, OSError) as error:
-            raise StartError(f"traces can't be sent: {error}") from error
+        except Exception as error:  # The SDK refuses some values with a plain `Exception`.
+            if settings.otel_endpoint:
+                raise StartError(f"traces can't be sent: {error}") from error
+            log.warning("traces can't be sent: %s", error)
+            return
         self.term_tasks = [lambda term: TraceTask(term, tracer, self._threads)]
 
     async def close(self) -> None:
