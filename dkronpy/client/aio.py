@@ -111,8 +111,8 @@ class AsyncClient:
         the schedule "now", the job is manual, and runs once as soon as it is stored.
 
         With `etag`, raise `Conflict` if the job has changed since it was read; with `create`, if it already exists.
-        With `verbatim`, decimal numbers keep their spelling, as in `apply`. Only "now" and `@after` get an
-        `idempotency_key` by default. Raises ValueError for a time without a zone, or an option that is given twice."""
+        With `verbatim`, decimal numbers keep their spelling, as in `apply`. With one server, only "now" and `@after`
+        get an `idempotency_key` by default. Raises ValueError for a time without a zone, or an option given twice."""
         from dkronpy.client.job_input import prepare_job
 
         fields = prepare_job(job)
@@ -123,7 +123,8 @@ class AsyncClient:
         path = _job_path(str(job["name"]))
         headers = {"Content-Type": "application/json", **_conditions(etag, create)}
         body = encoded(fields) if verbatim else fields
-        if query or "@after" in str(fields.get("schedule")) or idempotency_key is not None:
+        runs_again = query or "@after" in str(fields.get("schedule"))
+        if runs_again or idempotency_key is not None or len(self._http.servers) > 1:
             return await self._send_once("PUT", path, idempotency_key, headers, body=body, query=query)
         return await self._request("PUT", path, body=body, headers=headers)
 
@@ -441,11 +442,12 @@ class AsyncClient:
     async def put_record(self, job: str, record: str, fields: Mapping[str, Any]) -> None:
         """Report a run of a job with the executor `external`. `record` is the id that the sender gave it. Later reports
         of the same run add what they know."""
-        await self._request("PUT", _record_path(job, record), body=fields)
+        await self._request("PUT", _record_path(job, record), body=fields, only_adds=True)
 
     async def put_record_output(self, job: str, record: str, offset: int, data: bytes) -> None:
         """Append to the output of an external run, from byte `offset` on."""
-        await self._request("PUT", f"{_record_path(job, record)}/output", query={"offset": str(offset)}, body=data)
+        path = f"{_record_path(job, record)}/output"
+        await self._request("PUT", path, query={"offset": str(offset)}, body=data, only_adds=True)
 
     async def ping_url(self, job: str, *, renew: bool = False) -> dict[str, str]:
         """Return the `path` of the URL at which an external job reports its runs without a token, and the

@@ -80,14 +80,6 @@ class AsyncTransport:
         """See `Transport.request`."""
         raw = isinstance(body, bytes)
         data = body if raw else None
-        attempts = 0
-
-        # aiohttp repeats a DELETE if its connection breaks. If it then can't connect, the request was still sent.
-        async def count(request: ClientRequest, send: ClientHandlerType) -> ClientResponse:
-            nonlocal attempts
-            attempts += 1
-            return await send(request)
-
         try:
             async with self._get_session().request(
                 method,
@@ -96,11 +88,11 @@ class AsyncTransport:
                 data=data,
                 json=None if raw else body,
                 headers=headers,
-                middlewares=(count,),
+                middlewares=() if method == "GET" else (self._send_once,),
             ) as response:
                 content = await response.read()
         except _CONNECTION_ERRORS as error:
-            raise self._unreachable(error, attempts) from error
+            raise self._unreachable(error) from error
         if response.method != method:  # A redirect has turned the write into a GET, so nothing was written.
             check(response.history[0].status, response.history[0].reason, b"")
         self.replayed = response.headers.get("Idempotent-Replayed") == "true"
@@ -134,10 +126,17 @@ class AsyncTransport:
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error) from error
 
-    def _unreachable(self, error: Exception, attempts: int = 1) -> Unreachable:
+    async def _send_once(self, request: ClientRequest, send: ClientHandlerType) -> ClientResponse:
+        """Keep aiohttp from repeating a PUT or a DELETE whose connection breaks."""
+        try:
+            return await send(request)
+        except _CONNECTION_ERRORS as error:
+            raise self._unreachable(error) from error
+
+    def _unreachable(self, error: Exception) -> Unreachable:
         is_connecting = isinstance(error, ClientConnectorError | ConnectionTimeoutError)
         failure = unreachable(self.url, self._connect_timeout if is_connecting else self._timeout, error, self._tls)
-        failure.was_sent = attempts > 1 or not is_connecting
+        failure.was_sent = not is_connecting
         return failure
 
     def _build_url(self, path: str) -> URL:
@@ -167,14 +166,18 @@ class AsyncServers(Rotation[AsyncTransport]):
     async def sleep(self, seconds: float) -> None:
         await self.latest.sleep(seconds)
 
-    async def request(self, method: str, path: str, **options: Any) -> tuple[Any, Mapping[str, str], int]:
+    async def request(
+        self, method: str, path: str, *, only_adds: bool = False, **options: Any
+    ) -> tuple[Any, Mapping[str, str], int]:
         failures: Failures[AsyncTransport] = {}
         while True:
             server = self.choose(failures)
             try:
                 return await server.request(method, path, **options)
             except (Unreachable, Unavailable) as error:
-                self.fail(server, error, failures, repeatable=is_repeatable(method, options.get("headers")))
+                self.fail(
+                    server, error, failures, repeatable=only_adds or is_repeatable(method, options.get("headers"))
+                )
 
     @asynccontextmanager
     async def stream(self, path: str, query: Mapping[str, str], accept: str) -> AsyncGenerator[AsyncStream]:

@@ -114,8 +114,8 @@ class Client:
         the schedule "now", the job is manual, and runs once as soon as it is stored.
 
         With `etag`, raise `Conflict` if the job has changed since it was read; with `create`, if it already exists.
-        With `verbatim`, decimal numbers keep their spelling, as in `apply`. Only "now" and `@after` get an
-        `idempotency_key` by default. Raises ValueError for a time without a zone, or an option that is given twice."""
+        With `verbatim`, decimal numbers keep their spelling, as in `apply`. With one server, only "now" and `@after`
+        get an `idempotency_key` by default. Raises ValueError for a time without a zone, or an option given twice."""
         from dkronpy.client.job_input import prepare_job  # Most commands don't need it.
 
         fields = prepare_job(job)
@@ -127,7 +127,8 @@ class Client:
         headers = {"Content-Type": "application/json", **_conditions(etag, create)}
         body = encoded(fields) if verbatim else fields
         # These start a run even if they come late, after the first request's job has run and deleted itself.
-        if query or "@after" in str(fields.get("schedule")) or idempotency_key is not None:
+        runs_again = query or "@after" in str(fields.get("schedule"))
+        if runs_again or idempotency_key is not None or len(self._http.servers) > 1:
             return self._send_once("PUT", path, idempotency_key, headers, body=body, query=query)
         return self._request("PUT", path, body=body, headers=headers)
 
@@ -435,11 +436,12 @@ class Client:
     def put_record(self, job: str, record: str, fields: Mapping[str, Any]) -> None:
         """Report a run of a job with the executor `external`. `record` is the id that the sender gave it. Later reports
         of the same run add what they know."""
-        self._request("PUT", _record_path(job, record), body=fields)
+        self._request("PUT", _record_path(job, record), body=fields, only_adds=True)
 
     def put_record_output(self, job: str, record: str, offset: int, data: bytes) -> None:
         """Append to the output of an external run, from byte `offset` on."""
-        self._request("PUT", f"{_record_path(job, record)}/output", query={"offset": str(offset)}, body=data)
+        path = f"{_record_path(job, record)}/output"
+        self._request("PUT", path, query={"offset": str(offset)}, body=data, only_adds=True)
 
     def ping_url(self, job: str, *, renew: bool = False) -> dict[str, str]:
         """Return the `path` of the URL at which an external job reports its runs without a token, and the

@@ -339,11 +339,9 @@ def split_urls(urls: str | Sequence[str], timeout: float) -> tuple[list[str], fl
 
 
 def is_repeatable(method: str, headers: Mapping[str, str] | None) -> bool:
-    """Return whether a request has the same effect and answer if it has been carried out before. A second DELETE would
-    be told that there is nothing to delete, and a second conditional PUT would conflict with the first."""
-    names = (headers or {}).keys()
-    is_plain_put = method == "PUT" and names.isdisjoint(("If-Match", "If-None-Match"))
-    return method == "GET" or is_plain_put or "Idempotency-Key" in names
+    """Return whether a request may be sent again although it may have arrived. Even a PUT may not, without a key: a
+    server that hangs could carry out the first one much later, and undo newer writes."""
+    return method == "GET" or "Idempotency-Key" in (headers or {})
 
 
 class Rotation[T]:
@@ -393,14 +391,19 @@ class Servers(Rotation[Transport]):
     def sleep(self, seconds: float) -> None:
         self.latest.sleep(seconds)
 
-    def request(self, method: str, path: str, **options: Any) -> tuple[Any, HTTPMessage, int]:
+    def request(
+        self, method: str, path: str, *, only_adds: bool = False, **options: Any
+    ) -> tuple[Any, HTTPMessage, int]:
+        """A write that `only_adds` can undo nothing, so it may be repeated."""
         failures: Failures[Transport] = {}
         while True:
             server = self.choose(failures)
             try:
                 return server.request(method, path, **options)
             except (Unreachable, Unavailable) as error:
-                self.fail(server, error, failures, repeatable=is_repeatable(method, options.get("headers")))
+                self.fail(
+                    server, error, failures, repeatable=only_adds or is_repeatable(method, options.get("headers"))
+                )
 
     @contextmanager
     def stream(self, path: str, query: Mapping[str, str], accept: str) -> Generator[Stream]:

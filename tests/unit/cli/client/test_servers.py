@@ -12,6 +12,7 @@ from tests.support.outside.fake_api import Answer, make_job, problem, serving
 JOB = {"name": "a", "schedule": "@daily", "command": "date"}
 FAULTS = {"cut": (Answer({}, cut=5), Unreachable), "unavailable": (problem(503, "no leader"), Unavailable)}
 ROUTES = [*((method, "/v1/jobs/a") for method in ("GET", "PUT", "DELETE")), ("POST", "/v1/jobs/a/run")]
+ROUTES += [("PUT", "/v1/views/a")]
 
 
 @pytest.fixture(params=[Client, AsyncClient])
@@ -62,6 +63,7 @@ def test_any_request_goes_on_if_it_was_not_sent(connect, down, good):
     [
         lambda client: client.job("a"),
         lambda client: client.put_job(JOB),
+        lambda client: client.put_job(JOB, etag='"1"'),
         lambda client: client.put_job(JOB | {"schedule": "now"}, create=True),
         lambda client: client.run_job("a"),
     ],
@@ -73,6 +75,7 @@ def test_a_repeatable_request_goes_on_with_the_same_key(connect, server, good, f
     call(use)
     (first,), (second,) = server.requests, good.requests
     assert (first.body, first.headers.get("Idempotency-Key")) == (second.body, second.headers.get("Idempotency-Key"))
+    assert first.method == "GET" or "Idempotency-Key" in first.headers
     call(use)
     assert (len(server.requests), len(good.requests)) == (1, 2)
 
@@ -82,8 +85,7 @@ def test_a_repeatable_request_goes_on_with_the_same_key(connect, server, good, f
     "use",
     [
         lambda client: client.delete_job("a"),
-        lambda client: client.put_job(JOB, create=True),
-        lambda client: client.put_job(JOB, etag='"1"'),
+        lambda client: client.put_view("a", "#/jobs"),
     ],
 )
 def test_another_write_is_not_repeated_but_the_next_request_goes_on(connect, server, good, fault, use):
@@ -95,6 +97,13 @@ def test_another_write_is_not_repeated_but_the_next_request_goes_on(connect, ser
         call(use)
     assert good.requests == []
     call(use)
+    assert len(good.requests) == 1
+
+
+def test_the_report_of_an_external_run_goes_on(connect, server, good):
+    server.on("PUT", "/v1/jobs/a/records/r1", FAULTS["cut"][0])
+    good.on("PUT", "/v1/jobs/a/records/r1", {})
+    connect([server.url, good.url])(lambda client: client.put_record("a", "r1", {}))
     assert len(good.requests) == 1
 
 
