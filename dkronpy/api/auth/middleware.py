@@ -101,6 +101,8 @@ class ApiMiddleware:
                     request[CALLER] = sender
                     if self._mirror.hash_ids and request.match_info.get("job") in self._mirror.hash_ids:
                         _use_current_name(request, self._mirror)
+                    if request.method not in SAFE_METHODS:
+                        await self._find_new_job(request)
                     if sender is not ANONYMOUS_CALLER:
                         check_access(request, permission, self._mirror, may_repeat=idempotency.HEADER in headers)
                     if request.method not in SAFE_METHODS:
@@ -121,6 +123,15 @@ class ApiMiddleware:
             return response
 
         return serve
+
+    async def _find_new_job(self, request: web.Request) -> None:
+        """Ask the store about the job in the path, if this server doesn't know it. Another server may just have created
+        it, and a 404 would tell the caller that there is nothing to delete or stop."""
+        name = request.match_info.get("job")
+        if name is None or name in self._mirror.jobs or required_permission(request) is _PUBLIC:
+            return
+        if (request.method, route_pattern(request)) != ("PUT", "/v1/jobs/{job}"):  # Its commit would notice.
+            await self._services.catalog.jobs.catch_up_with(name)
 
     def _to_problem(self, request: web.Request, error: Exception) -> HttpError:
         if isinstance(error, EXPECTED_ERRORS):

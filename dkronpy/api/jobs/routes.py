@@ -262,6 +262,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             by=author_of(request),
             expect=expect,
             run=run,
+            traceparent=traceparent_of(request) if run else "",
             take=take,
             keep_shadow=not has_shadow_field(data),
             # The stored job may be hidden from the caller, or may have changed since it was validated.

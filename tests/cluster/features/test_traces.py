@@ -55,9 +55,12 @@ def test_dkrons_flag_means_grpc_and_links_and_reruns_continue_a_trace(make_agent
         until(lambda: traces.named("job"), 60, "the run is traced")
         assert agent.call("POST", "/v1/jobs/job/rerun", headers={"traceparent": CALLER.replace("a", "c")}).status == 200
         until(lambda: len(traces.named("job")) == 2, 60, "the rerun is traced")
+        job = {"schedule": "@manually", "script": "false"}
+        agent.call("PUT", "/v1/jobs/job?runoncreate=true", job, headers={"traceparent": CALLER.replace("a", "d")})
+        until(lambda: len(traces.named("job")) == 3, 60, "the run that comes with the job is traced")
         assert agent.terminate() == 0
     found = [(span.trace[0], span.failure, span.resource["service.name"]) for span in traces.named("job")]
-    assert found == [("a", "failed", "cron"), ("c", "failed", "cron")]
+    assert found == [("a", "failed", "cron"), ("c", "failed", "cron"), ("d", "failed", "cron")]
 
 
 def test_a_collector_that_hangs_holds_up_neither_runs_nor_the_exit(make_agent):
@@ -71,6 +74,13 @@ def test_a_collector_that_hangs_holds_up_neither_runs_nor_the_exit(make_agent):
         assert agent.ended("job", agent.run("job"))["success"]
         assert agent.terminate() == 0
         assert (traces.spans, "Traceback" in agent.logged()) == ({}, False)
+
+
+def test_variables_that_the_sdk_refuses_do_not_stop_the_server(make_agent):
+    with grpc_collector() as traces:
+        variables = {"ENDPOINT": f"http://{traces.address}", "PROTOCOL": "GRPC", "COMPRESSION": "unknown"}
+        agent = make_agent(environment={f"OTEL_EXPORTER_OTLP_{name}": text for name, text in variables.items()}).start()
+    assert "traces can't be sent" in agent.logged()
 
 
 def test_without_the_extra_a_server_says_so_and_runs_its_jobs(make_agent, tmp_path):

@@ -23,6 +23,7 @@ from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import cached_next_fire, readable_schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.icalendar import is_slow_to_compile
+from dkronpy.core.values.fields import check_name
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
 from dkronpy.storage.catalog.cascade import Cascade, plan_cascade
@@ -76,6 +77,7 @@ class JobRecordWriter(Writer):
         by: str,
         expect: int | None = None,
         run: bool = False,
+        traceparent: str = "",
         state: JobState | None = None,
         take: bool = False,
         since: TimeNs | None = None,
@@ -102,12 +104,22 @@ class JobRecordWriter(Writer):
             by=by,
             expect=expect,
             run=run,
+            traceparent=traceparent,
             state=state,
             take=take,
             backdate=since,
             dependents=dependents,
             restoring=restoring,
         )
+
+    async def catch_up_with(self, name: str) -> None:
+        """Return once the mirror shows the job, if the store has it."""
+        try:
+            key = self._keys.job(check_name(name))
+        except ValueError:  # No job has such a name.
+            return
+        if (entry := await self._store.get(key)) is not None:
+            await self._mirror.wait_for_revision(entry.revision)
 
     async def change(
         self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False
@@ -144,6 +156,7 @@ class JobRecordWriter(Writer):
         by: str,
         expect: int | None = None,
         run: bool = False,
+        traceparent: str = "",
         state: JobState | None = None,
         take: bool = False,
         backdate: TimeNs | None = None,
@@ -207,7 +220,7 @@ class JobRecordWriter(Writer):
                 check_startable(job)
                 group = self._free_group(name, now)
                 guards.append(Guard(keys.trigger(name, group), 0))
-                trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since)
+                trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since, traceparent=traceparent)
                 operations.append(Put(keys.trigger(name, group), encode(trigger)))
                 operations.append(self._audit(by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group)))
             if not operations:
