@@ -64,10 +64,11 @@ def proxy_for(url: URL, environment: Mapping[str, str]) -> URL | None:
         return environment.get(name, environment.get(name.upper(), "")).strip()
 
     name = f"{url.scheme}_proxy"
+    if not (proxy_url := setting(name)):
+        return None
     host = (url.raw_host or "").rstrip(".")
-    proxy_url = setting(name)
     exceptions = setting("no_proxy").lower().replace(",", " ").split()
-    if not proxy_url or _is_local(host) or any(_matches_no_proxy(entry, host, url.port or 0) for entry in exceptions):
+    if _is_local(host) or any(_matches_no_proxy(entry, host, url.port or 0) for entry in exceptions):
         return None
     advice = f"{name} is not the URL of an HTTP proxy: write http://HOST:PORT"
     try:
