@@ -164,7 +164,7 @@ class SchedulerState(JobDefinitions):
         if job is None:
             return Flow(Rank(True, 0), ticket.work, None)
         rank = Rank(True, sys.maxsize) if ticket.work is Work.BACKFILL else self.rank(job)
-        nodes = ticket.source[3] if ticket.work is Work.RETRY else (*job.tags.items(), job.every_node)
+        nodes = ticket.execution[3] if ticket.work is Work.RETRY else (*job.tags.items(), job.every_node)
         return Flow(rank, ticket.work, nodes)
 
     def admit(self, job: Job, borrowed: Rank | None = None) -> Verdict | Bottleneck:

@@ -3,8 +3,8 @@
 from typing import Final
 
 from dkronpy.core.planner.admission.control import Verdict
-from dkronpy.core.planner.admission.fair_queue import Rank, Ticket, Work
-from dkronpy.core.planner.admission.load import Bottleneck
+from dkronpy.core.planner.admission.fair_queue import URGENT, Flow, Rank, Ticket, Work
+from dkronpy.core.planner.admission.load import NODE_QUEUE_NS, Bottleneck
 from dkronpy.core.planner.definitions.adoption import catch_up
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.attempts import start_retry
@@ -52,12 +52,17 @@ def _serve(scheduler: SchedulerState, step: Step, fires: DueFires) -> Bottleneck
             return None
         flow, ticket, rank = turn
         verdict = _admit_ticket(scheduler, ticket, rank)
+        if verdict is Bottleneck.NODES and _is_passed_over(scheduler, flow, ticket):
+            verdict = _admit_ticket(scheduler, ticket, URGENT)
         if isinstance(verdict, Bottleneck):
-            queue.close(flow)
-            held_by = held_by or verdict
+            if (current := scheduler.flow_of(ticket)) == flow:
+                queue.close(flow)
+                held_by = held_by or verdict
+            else:  # The job has been edited, so the others in this flow don't wait for the same.
+                queue.push(current, ticket, queue.pop(flow, scheduler.now))
             continue
         turns += 1
-        since = queue.pop(flow)
+        since = queue.pop(flow, scheduler.now)
         may_run = verdict is Verdict.ADMITTED
         if ticket.work is Work.FIRE:
             is_done = fires.decide(ticket, may_run=may_run)
@@ -69,6 +74,15 @@ def _serve(scheduler: SchedulerState, step: Step, fires: DueFires) -> Bottleneck
     return held_by or (Bottleneck.NODES if queue.deferred else None)
 
 
+def _is_passed_over(scheduler: SchedulerState, flow: Flow, ticket: Ticket) -> bool:
+    """Return whether a run on several nodes has waited long enough to use the headroom of urgent runs. Busy nodes may
+    never all have room in the same step, because runs on a single node take it at once."""
+    if ticket.work is Work.RETRY or scheduler.now - scheduler.fair_queue.last_turn_at(flow) < NODE_QUEUE_NS:
+        return False
+    job = scheduler.known_job(ticket.job)
+    return job is not None and scheduler.nodes.candidates.for_job(job).limit > 1
+
+
 def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Verdict | Bottleneck:
     job = scheduler.known_job(ticket.job)
     if job is None:
@@ -76,7 +90,7 @@ def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Verd
     if ticket.work is not Work.RETRY:
         return scheduler.admit(job, rank)
     # A retry's run is in flight already. If its node is absent, it must count as dispatched, so that it can be lost.
-    _job, _group, _attempt, node = ticket.source
+    _job, _group, _attempt, node = ticket.execution
     return (
         node in scheduler.nodes.spools and scheduler.load.find_bottleneck([node], 1, rank.importance)
     ) or Verdict.ADMITTED

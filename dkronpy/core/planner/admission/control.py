@@ -47,10 +47,11 @@ class AdmissionControl:
         # Below half of the limit, every destination has room.
         if 2 * self._destinations.total >= limit and not self._destinations.has_room(destination_of(job), limit):
             return False
-        # A job only waits for its own dependents, or the steps of a chain would wait for each other.
+        # Others can't take a job's equal share, or the steps of a chain would wait for each other.
         dependents = self._waiting_dependents
         limit = MAX_WAITING_DEPENDENTS * HEADROOM_FACTORS[importance]
-        return job.name not in dependents.by_owner or dependents.has_room(job.name, limit)
+        equal_share = max(limit // (len(dependents.by_owner) + 1), 1)
+        return dependents.by_owner[job.name] < equal_share or dependents.has_room(job.name, limit)
 
     @property
     def has_too_many_runs(self) -> bool:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum, auto
 from typing import Any, Final, NamedTuple
 
+from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.planner.admission.load import POLL_INTERVAL_NS, STALL_NS
 from dkronpy.core.values.units import TimeNs
 
@@ -33,6 +34,12 @@ class Ticket(NamedTuple):
     due: TimeNs = 0
     claim: int = 0
     """Positive for a job that has missed fires."""
+    execution: Any = None
+    """The key of a retry."""
+
+    @classmethod
+    def for_retry(cls, key: ExecutionKey) -> Ticket:
+        return cls(key[0], Work.RETRY, source=key[0], execution=key)
 
 
 class Rank(NamedTuple):
@@ -47,6 +54,9 @@ class Rank(NamedTuple):
         return int(self.minus_priority < 0) if self.is_not_urgent else 2
 
 
+URGENT: Final = Rank(is_not_urgent=False, minus_priority=0)
+
+
 class Flow(NamedTuple):
     """What tickets have in common that wait for the same parts of the cluster."""
 
@@ -58,6 +68,7 @@ class Flow(NamedTuple):
 @dataclass(slots=True)
 class _FlowState:
     last_turn: int
+    last_turn_at: TimeNs
     sources: OrderedDict[Any, list[tuple[int, TimeNs, Ticket]]] = field(default_factory=OrderedDict)
     """A heap for each source, in the order of their turns."""
 
@@ -90,7 +101,7 @@ class FairQueue:
             self._since[ticket] = now
             self.sizes[ticket.work] += 1
         if (state := self._flows.get(flow)) is None:
-            state = self._flows[flow] = _FlowState(self._turns)
+            state = self._flows[flow] = _FlowState(self._turns, now)
             if flow not in self._closed:
                 self._open.setdefault(flow.rank, OrderedDict())[flow] = state
         heapq.heappush(state.sources.setdefault(ticket.source, []), (-ticket.claim, ticket.due, ticket))
@@ -111,13 +122,17 @@ class FairQueue:
         flow, state = next(iter(self._open[rank].items()))
         return flow, next(iter(state.sources.values()))[0][-1], best
 
-    def pop(self, flow: Flow) -> TimeNs:
+    def last_turn_at(self, flow: Flow) -> TimeNs:
+        return self._flows[flow].last_turn_at
+
+    def pop(self, flow: Flow, now: TimeNs) -> TimeNs:
         """Remove the ticket that `peek` has returned, and return since when it has waited."""
         state = self._flows[flow]
         source, tickets = state.sources.popitem(last=False)
         ticket = heapq.heappop(tickets)[-1]
         self.sizes[ticket.work] -= 1
         state.last_turn = self._turns = self._turns + 1
+        state.last_turn_at = now
         if tickets:
             state.sources[source] = tickets
         if state.sources:

@@ -62,7 +62,8 @@ def catch_up(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: 
     if not spans or (step.has_room(3) and not scheduler.backlog_spans(name, edits)):
         _adopt(scheduler, step, name, edits)
     if name in scheduler.backlogs:
-        scheduler.enqueue(ticket)
+        # After downtime, the jobs take turns. An edit is finished first, because the cursor waits for it.
+        scheduler.enqueue(ticket._replace(due=scheduler.now) if ticket.source == "downtime" else ticket)
     return True
 
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
-from dkronpy.core.planner.admission.fair_queue import Ticket, Work
+from dkronpy.core.planner.admission.fair_queue import Ticket
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, unsent_deadline
 from dkronpy.core.planner.reassign import reassign, reassign_retry
 from dkronpy.core.planner.results import endings
@@ -31,11 +31,11 @@ def enqueue_due_retries(scheduler: SchedulerState, now: TimeNs) -> None:
     retries = scheduler.runs.retries
     while retries and retries[0][0] <= now:
         key = heapq.heappop(retries)[1]
-        scheduler.enqueue(Ticket(key[0], Work.RETRY, key))
+        scheduler.enqueue(Ticket.for_retry(key))
 
 
 def start_retry(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
-    key = ticket.source
+    key = ticket.execution
     execution = scheduler.runs.execution(key)
     if execution is None or not (execution.state is ExecutionState.QUEUED or execution.is_unsent):
         return True  # It has ended while it waited.
@@ -72,7 +72,7 @@ def resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> Non
         if execution is None or execution.state is not ExecutionState.DISPATCHED or key in reported:
             continue
         if execution.attempt > 1 and execution.is_unsent:  # It came due while its node was absent.
-            scheduler.enqueue(Ticket(execution.job, Work.RETRY, key))
+            scheduler.enqueue(Ticket.for_retry(key))
         else:
             _resend(scheduler, step, execution, now)
 

@@ -94,7 +94,7 @@ class DueFires:
         is_oldest = not scheduler.pending_adoptions and timeline.peek() == (fire, name)
         if is_oldest:
             self.step.cursor = scheduler.cursor = replace(scheduler.cursor, time=fire, job=name)
-        timeline.put(job, schedule, fires[-1])
+        timeline.advance(job, schedule, fire, fires[-1])
         self._forget_passed(name)
         if not is_early and (ahead := fires[1:] if is_oldest else fires):
             self._remember(name, ahead)

@@ -35,7 +35,7 @@ class _FireHeap:
         self._names: dict[TimeNs, list[str]] = {}
         """A heap of names for each time."""
         self._times: list[TimeNs] = []
-        """A heap of the keys of `_names`."""
+        """A heap of the keys of `_names`, and of some former ones."""
         self._similar_counts = defaultdict[TimeNs, Counter[object]](Counter)
 
     def push(self, time: TimeNs, job: Job) -> None:
@@ -56,16 +56,22 @@ class _FireHeap:
 
     def peek(self) -> Position | None:
         while self._times:
-            time = self._times[0]
-            names = self._names[time]
-            while names:
-                entry = self._entries.get(names[0])
-                if entry is not None and entry.fire == time:
-                    return time, names[0]
-                heapq.heappop(names)
-            del self._names[heapq.heappop(self._times)]
-            self._similar_counts.pop(time, None)
+            if name := self.trim(self._times[0]):
+                return self._times[0], name
+            heapq.heappop(self._times)
         return None
+
+    def trim(self, time: TimeNs) -> str:
+        """Remove the first names of this time as long as they are outdated. Return the next, or "" if none is left."""
+        names = self._names.get(time)
+        while names:
+            entry = self._entries.get(names[0])
+            if entry is not None and entry.fire == time:
+                return names[0]
+            heapq.heappop(names)
+        self._names.pop(time, None)
+        self._similar_counts.pop(time, None)
+        return ""
 
     def pop(self) -> None:
         """Remove the position that `peek` has returned."""
@@ -89,6 +95,11 @@ class FireTimeline:
     def put(self, job: Job, schedule: Schedule, after: TimeNs) -> None:
         """Schedule the job by this definition, from its first fire after `after`."""
         self.put_at(job, schedule, next_fire(job, schedule, after))
+
+    def advance(self, job: Job, schedule: Schedule, first: TimeNs, last: TimeNs) -> None:
+        """Note that the job's fires from `first` to `last` are decided."""
+        self.put(job, schedule, last)
+        self._enqueued.trim(first)  # `peek` may not get there for hours, while an older fire waits.
 
     def put_at(self, job: Job, schedule: Schedule, fire: TimeNs | None) -> None:
         """Like `put`, for a caller that knows the first fire."""
