@@ -80,6 +80,14 @@ class AsyncTransport:
         """See `Transport.request`."""
         raw = isinstance(body, bytes)
         data = body if raw else None
+        attempts = 0
+
+        # aiohttp repeats a DELETE if its connection breaks. If it then can't connect, the request was still sent.
+        async def count(request: ClientRequest, send: ClientHandlerType) -> ClientResponse:
+            nonlocal attempts
+            attempts += 1
+            return await send(request)
+
         try:
             async with self._get_session().request(
                 method,
@@ -88,11 +96,11 @@ class AsyncTransport:
                 data=data,
                 json=None if raw else body,
                 headers=headers,
-                middlewares=() if method == "GET" else (self._send_once,),
+                middlewares=(count,),
             ) as response:
                 content = await response.read()
         except _CONNECTION_ERRORS as error:
-            raise self._unreachable(error) from error
+            raise self._unreachable(error, attempts) from error
         if response.method != method:  # A redirect has turned the write into a GET, so nothing was written.
             check(response.history[0].status, response.history[0].reason, b"")
         self.replayed = response.headers.get("Idempotent-Replayed") == "true"
@@ -126,17 +134,10 @@ class AsyncTransport:
         except _CONNECTION_ERRORS as error:
             raise unreachable(self.url, self._timeout, error) from error
 
-    async def _send_once(self, request: ClientRequest, send: ClientHandlerType) -> ClientResponse:
-        """Keep aiohttp from repeating a PUT or a DELETE whose connection breaks."""
-        try:
-            return await send(request)
-        except _CONNECTION_ERRORS as error:
-            raise self._unreachable(error) from error
-
-    def _unreachable(self, error: Exception) -> Unreachable:
+    def _unreachable(self, error: Exception, attempts: int = 1) -> Unreachable:
         is_connecting = isinstance(error, ClientConnectorError | ConnectionTimeoutError)
         failure = unreachable(self.url, self._connect_timeout if is_connecting else self._timeout, error, self._tls)
-        failure.was_sent = not is_connecting
+        failure.was_sent = attempts > 1 or not is_connecting
         return failure
 
     def _build_url(self, path: str) -> URL:

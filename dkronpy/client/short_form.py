@@ -195,6 +195,11 @@ def _rename_parents(value: Any, names: Mapping[str, str]) -> Any:
     return names.get(str(value), value)
 
 
+def has_parent(job: Mapping[str, Any], name: str) -> bool:
+    given = [job.get("depends_on"), job.get("parent_job")]
+    return _rename_parents(given, {name: ""}) != given
+
+
 def _combine(parts: Sequence[Part]) -> FileJob:
     """Return the job with the fields of all parts. Earlier parts take precedence."""
     job: Fields = {}

@@ -128,7 +128,11 @@ class ApiMiddleware:
         """Ask the store about the job in the path, if this server doesn't know it. Another server may just have created
         it, and a 404 would tell the caller that there is nothing to delete or stop."""
         name = request.match_info.get("job")
-        if name is None or name in self._mirror.jobs or required_permission(request) is _PUBLIC:
+        access, permission = caller(request).access, required_permission(request)
+        if name is None or permission is _PUBLIC or not access.allows(permission):
+            return
+        job = self._mirror.definitions.get(name)
+        if job is not None and access.allows(Permission.VIEW, name, job):  # A hidden job must look like an absent one.
             return
         if (request.method, route_pattern(request)) != ("PUT", "/v1/jobs/{job}"):  # Its commit would notice.
             await self._services.catalog.jobs.catch_up_with(name)

@@ -70,7 +70,7 @@ def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, Job
 
 def find_ended_runs(plan: JobPlan, mirror: Mirror) -> Sequence[str]:
     """Return the ids of the runs that the edit ends, because an approval only holds for one definition."""
-    if plan.stored is None or plan.action == "unchanged" or plan.stored.value.approval is None:
+    if plan.stored is None or plan.action == "unchanged" or not (plan.stored.value.approval or plan.job.approval):
         return ()
     unfinished = unfinished_executions(mirror, plan.stored.value.name)
     return sorted({str(each.group) for each in unfinished if each.state is ExecutionState.QUEUED})

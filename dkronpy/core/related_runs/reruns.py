@@ -118,6 +118,8 @@ def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], 
     nodes, any can stand in for another, except with `same_node`. Raises RerunError."""
     if not names and not results:
         return NodeChoice()
+    if job.same_node and (strangers := sorted(set(names).difference(result.node for result in results))):
+        raise RerunError("nodes", f"with same_node, the parent's nodes are used: leave out {join_names(strangers)}")
     has_count = node_count(job) is not None
     has_stand_ins = has_count and not job.same_node
     succeeded = [result.node for result in results if result.success]

@@ -117,7 +117,7 @@ def _read_values(
     if (value := values.get(keys.zone())) is not None:
         values[keys.zone()] = encode(keys.zone.decode(value).pinned)  # The hosts may be different now.
     for key, value in values.items():
-        if keys.split(key)[0] == keys.run.name:
+        if b'"approval"' in value and keys.split(key)[0] == keys.run.name:
             values[key] = encode(_void_approvals(keys.run.decode(value)))
     return values
 

@@ -3,7 +3,9 @@
 import json
 import os
 import re
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Sequence, Set
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from dkronpy.cli.base.context import CommandContext, UsageError, as_usage_error
@@ -244,7 +246,7 @@ def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> li
         return []
     known = {str(job.value.get(field)) for job in jobs for field in ("name", "renamed_from")}
     graph = {job["name"]: job for job in context.client.graph() if not job["disabled"]}
-    former = [chain for chain in sorted({*chains.values()} - known) if _is_enabled(context, chain)]
+    former = [*_find_split_jobs(context, jobs, known)]
     queue = [*chains.items()]
     for name, chain in queue:
         tied = [*graph[name]["children"], *(each["job"] for each in graph[name]["parents"])] if name in graph else []
@@ -256,11 +258,21 @@ def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> li
     return former
 
 
-def _is_enabled(context: CommandContext, name: str) -> bool:
-    try:
-        return not context.client.job(name)["disabled"]
-    except NotFound:
-        return False
+def _find_split_jobs(context: CommandContext, jobs: Sequence[FileObject], known: Set[str]) -> Iterator[str]:
+    """Yield the jobs that run by themselves under a chain's name or former name, unless the chain depends on them."""
+    from dkronpy.client.short_form import has_parent
+
+    steps = defaultdict[str, list[Any]](list)
+    for job in jobs:
+        if job.written and job.written.chain:
+            for name in filter(None, map(job.written.parts[1].fields.get, ("name", "renamed_from"))):
+                steps[str(name)].append(job.value)
+    for name in sorted(steps.keys() - known):
+        with suppress(NotFound):
+            old = context.client.job(name)
+            runs = not old["disabled"] and (old["next"] or old["parent_job"] or old["depends_on"])
+            if runs and not any(has_parent(step, name) for step in steps[name]):
+                yield name
 
 
 def locate_warnings(plans: Sequence[PlannedChange]) -> list[str]:

@@ -64,16 +64,16 @@ def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
 def describe_missing_data(execution: Execution, job: Job, cluster_env: Container[str]) -> str:
     """Return why a dependent job must not run with what its parents hand on, and the fix, or else "". A script may use
     any data, so nothing may be lost. Other values that are absent only matter if the job's options name them."""
+    parents = () if execution.origin is None else execution.origin.parents
+    former = [run.job for run in parents if run.files and run.job not in job.parents]
+    if former and job.executor == SHELL_DESCRIPTION.name:
+        return f"{join_names(former)} has left files for this run, but is no longer its parent: start a new run"
     if job.executor == HTTP_DESCRIPTION.name or not job.parents:
         return ""
-    parents = () if execution.origin is None else execution.origin.parents
     readable = [run for run in parents if run.job in job.parents and run.job not in job.private_parents]
     if lost := [run.job for run in readable if run.incomplete]:
         fix = "return less, as valid KEY=VALUE lines, JSON or files, and rerun that step"
         return f"the return data, files or parameters of {join_names(lost)} were lost: {fix}"
-    former = [run.job for run in parents if run.files and run.job not in job.parents]
-    if former and job.executor == SHELL_DESCRIPTION.name:
-        return f"{join_names(former)} has left files for this run, but is no longer its parent: start a new run"
     if not (needed := find_needed_parent_variables(job.executor_config.values())):
         return ""
     needed -= {*execution.env, *(parameter.name for parameter in job.parameters)}

@@ -102,7 +102,7 @@ def _consume_trigger(
         return  # The job was deleted with its history.
     decision = Decision(job, record.at, record.kind, group=group, env=record.env, origin=record.origin)
     reason = _skip_reason(scheduler, job, record, now) if cancelled_by is None else Reason.CANCELLED
-    if reason is None and job.parents:
+    if reason is None and (job.parents or record.parents):
         run = Execution(name, group, env=decision.env, origin=decision.origin)
         if missing := describe_missing_data(run, job, scheduler.env):
             reason = Reason.MISSING_DATA

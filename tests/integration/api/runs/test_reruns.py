@@ -97,6 +97,7 @@ async def test_no_node_stands_in_for_one_that_same_node_asks_for(node: ApiNode, 
     plan = await rerun(api, dry_run=True)
     assert (plan["nodes"], plan["other_nodes"]) == (["a"], ["away"])
     assert "wait for it" in await problem(await api.post(RERUN, json={"nodes": ["away"]}), 409)
+    assert "leave out b" in await problem(await api.post(RERUN, json={"nodes": ["b"]}), 409)
 
 
 @pytest.mark.parametrize(

@@ -140,6 +140,8 @@ def test_a_step_is_renamed_from_its_whole_name(stored):
 def test_a_job_that_is_split_into_steps_is_reported_until_it_is_disabled(client, apply):
     apply("name: etl\nschedule: '@daily'\ncommand: x")
     assert (apply(CHAIN, "--strict").code, len(client.jobs())) == (2, 1)
+    assert apply(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl"), "--strict").code == 2
+    assert apply("name: etl\ndepends_on: etl\nsteps: [{name: after, command: x}]", "--strict", "--dry-run").code == 0
     assert "etl is not among the steps" in apply(CHAIN).err
     client.set_disabled("etl", True)
     assert apply(CHAIN, "--strict").code == 0

@@ -41,7 +41,8 @@ def test_a_job_that_reads_files_only_runs_with_them(parents, may_run) -> None:
     assert (not describe_missing_data(after(*parents), JOB, ())) == may_run
 
 
-def test_no_script_runs_without_the_files_of_a_former_parent() -> None:
-    edited = replace(JOB, parent_job="other", executor_config={"command": "/opt/load.sh"})
+@pytest.mark.parametrize("parent", ["other", ""])
+def test_no_script_runs_without_the_files_of_a_former_parent(parent) -> None:
+    edited = replace(JOB, parent_job=parent, executor_config={"command": "/opt/load.sh"})
     assert "no longer its parent" in describe_missing_data(after(PARENT), edited, ())
     assert not describe_missing_data(after(replace(PARENT, files=())), edited, ())
