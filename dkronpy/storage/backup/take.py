@@ -16,7 +16,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, Cursor
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Trigger
+from dkronpy.core.model.runs.execution import Execution, OutputChunk, Trigger
 from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.planner.starting.backfills import backfill_progress
@@ -138,8 +138,7 @@ def _split_into_reads(executions: Iterable[Execution]) -> Iterator[list[Executio
         if execution.files_size:
             keys.append(archive_key(execution.key))
             size += min(execution.files_size, _OUTPUT_BYTES_PER_LINE)
-        # `output_size` comes from a report, which a lost run never sent.
-        is_known = execution.state.is_final and execution.state is not ExecutionState.LOST
+        is_known = execution.has_output_size
         size += min(execution.output_size, _OUTPUT_BYTES_PER_LINE) if is_known else _OUTPUT_BYTES_PER_LINE
         if size >= _OUTPUT_BYTES_PER_READ or len(keys) >= _RECORDS_PER_READ:
             yield keys

@@ -134,8 +134,7 @@ async def _match_in_batches(
         while stop < len(executions) and (stop == start or size < _BATCH_OUTPUT_BYTES):
             execution = executions[stop]
             if criteria.text and criteria.matches(execution):
-                # The size of an output is only known once its execution has ended.
-                size += min(execution.output_size, _TAIL_BYTES) if execution.state.is_final else _ASSUMED_OUTPUT_BYTES
+                size += min(execution.output_size, _TAIL_BYTES) if execution.has_output_size else _ASSUMED_OUTPUT_BYTES
             stop += 1
         batch = executions[start:stop]
         matching = [execution for execution in batch if criteria.matches(execution)]
@@ -148,7 +147,7 @@ async def _match_in_batches(
 async def _filter_by_output(history: History, executions: Sequence[Execution], text: Needle) -> list[Execution]:
     """Return the executions whose stored output contains `text`."""
     started = [execution for execution in executions if execution.state.may_have_run]
-    keys = [execution.key for execution in started if execution.output_size or not execution.state.is_final]
+    keys = [execution.key for execution in started if execution.output_size or not execution.has_output_size]
     tails = await history.read_tails(keys, tail=_TAIL_BYTES) if keys else {}
     return [
         execution

@@ -493,6 +493,11 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.state is ExecutionState.QUEUED and not self.attempt
 
     @property
+    def has_output_size(self) -> bool:
+        """Whether `output_size` is known. It comes with the result, which a lost execution has never sent."""
+        return self.state.is_final and self.state is not ExecutionState.LOST
+
+    @property
     def awaits_approval(self) -> bool:
         return self.approval is not None and not self.approval.at and self.is_waiting
 

@@ -118,3 +118,9 @@ async def test_search_includes_running_executions(history: History) -> None:
     running = ran("a", T0, ExecutionState.RUNNING)
     await history.write([running], [piece(running, 0, b"so far")])
     assert await groups(history, text="so far") == [0]
+
+
+async def test_the_output_of_a_lost_run_is_searched(history: History) -> None:
+    lost = ran("a", T0, ExecutionState.LOST)
+    await history.write([lost], [piece(lost, 0, b"the last words")])
+    assert await groups(history, text="last words") == [0]
