@@ -260,6 +260,9 @@ class History(ABC):
     keeps_files = False
     """Whether this backend takes the archives of `core/model/runs/files.py` as chunks of output."""
 
+    copies = 0
+    """How often a copy from another server has replaced the contents."""
+
     has_local_index = False
     """Whether each server maintains its own text search index. Otherwise the leader maintains the only index."""
 
@@ -394,7 +397,7 @@ class History(ABC):
         limits of its own returns nothing."""
         return {}
 
-    async def drop_oldest_output(self, job: str, size: int) -> int:
+    async def drop_oldest_output(self, job: str, size: int, *, finished_only: bool = False) -> int:
         """Replace the job's oldest outputs by a note until `size` bytes are gone, and return their bytes. The records
         stay. A replicated history only changes this server's copy."""
         return 0

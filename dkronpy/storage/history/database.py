@@ -14,6 +14,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.files import archive_key, is_archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history import changes
@@ -189,6 +190,13 @@ async def _drop_outputs(keys: Sequence[ExecutionKey], tables: Tables) -> None:
         await tables.trim(key, 0, last.end)
         start = REPLACEMENT_SHIFT_BYTES + last.end - replacement_shift(last.end)
         await tables.insert_pieces([(key, start, _DROPPED_NOTE)])
+
+
+async def _of_finished(outputs: Sequence[tuple[ExecutionKey, int]], tables: Tables) -> list[tuple[ExecutionKey, int]]:
+    """Return those of the outputs and archives whose executions have ended."""
+    executions = await tables.get_executions({archive_key(key) if is_archive_key(key) else key for key, _ in outputs})
+    ended = {key for key, execution in executions.items() if execution.state.is_final}
+    return [(key, size) for key, size in outputs if key in ended or archive_key(key) in ended]
 
 
 async def _find_records(jobs: Sequence[str], tables: Tables) -> tuple[list[ExecutionKey], list[str]]:
@@ -376,17 +384,18 @@ class DatabaseHistory(History):
             sizes |= more
         return sizes
 
-    async def drop_oldest_output(self, job: str, size: int) -> int:
+    async def drop_oldest_output(self, job: str, size: int, *, finished_only: bool = False) -> int:
         dropped = since = 0
         while dropped < size and (outputs := await self._read(methodcaller("oldest_outputs", job, since))):
             keys: list[ExecutionKey] = []
             stop = min(size, dropped + _DROPPED_BYTES_PER_TRANSACTION)
-            for key, stored in outputs:
+            for key, stored in await self._read(partial(_of_finished, outputs)) if finished_only else outputs:
                 if dropped < stop:
                     keys.append(key)
                     dropped += stored
-            await self._write(partial(_drop_outputs, keys))
-            since = keys[-1][1]
+            if keys:
+                await self._write(partial(_drop_outputs, keys))
+            since = keys[-1][1] if keys else outputs[-1][0][1] + 1
         return dropped
 
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Collection
+from itertools import product
 from typing import Final
 
 from dkronpy.core.values.units import format_size
@@ -41,6 +42,7 @@ class TotalLimit:
         self._is_default = setting is None
         self._is_exempt = self._is_default
         """Whether the history has not grown into the default limit, but came with more, as after an upgrade."""
+        self._copies_at_scan = history.copies
         self._max_used: int | None = None
         """The file's size when its disk ran low. Another program that fills the disk must not wipe the history."""
         self._used_at_scan = 0
@@ -116,20 +118,32 @@ class TotalLimit:
         pause = (time.monotonic() - started) * _PAUSE_PER_SCAN_SECOND
         total = sum(sizes.values())
         margin = self._limit // _MARGIN_DIVISOR
-        # A leap far beyond the limit is the copy of a peer's file.
-        self._is_exempt = self._is_default and total > self._limit + (0 if self._is_exempt else margin)
+        is_copy = self._history.copies != self._copies_at_scan and total > self._limit + margin
+        self._copies_at_scan = self._history.copies
+        self._is_exempt = self._is_default and total > self._limit and (self._is_exempt or is_copy)
         excess = total - self._limit + margin if total > self._limit and not self._is_exempt else 0
         if (wanted := max(excess, excess_on_disk)) and sizes:
             cause = "its disk is nearly full" if excess_on_disk else f"all output exceeded {format_size(self._limit)}"
             self._report(cause, max(sizes, key=sizes.__getitem__))
-            level = find_level(sizes.values(), wanted)
-            for job in sorted((job for job in sizes if sizes[job] > level), key=sizes.__getitem__, reverse=True):
-                total -= await self._history.drop_oldest_output(job, sizes[job] - level)
+            total -= await self._drop(sizes, wanted)
             await self._history.give_space_back()
         space = await self._history.measure_space()
         self._used_at_scan = total if space is None else space.used
         self._room = margin if self._is_exempt else max(self._limit - total, margin // _MARGIN_DIVISOR)
         return pause
+
+    async def _drop(self, sizes: dict[str, int], wanted: int) -> int:
+        """Drop this many bytes from the jobs with these `sizes`, and return how many are gone. Only whole outputs are
+        dropped, so a few jobs may be enough. Unfinished runs go last, because they then lose their later output."""
+        level = find_level(sizes.values(), wanted)
+        largest = sorted((job for job in sizes if sizes[job] > level), key=sizes.__getitem__, reverse=True)
+        gone = 0
+        for is_sparing, job in product((True, False), largest):
+            if (size := min(sizes[job] - level, wanted - gone)) > 0:
+                dropped = await self._history.drop_oldest_output(job, size, finished_only=is_sparing)
+                sizes[job] -= dropped
+                gone += dropped
+        return gone
 
     def _report(self, cause: str, largest: str) -> None:
         fault = f"the history has dropped the oldest output of the largest jobs, first of {largest}, because {cause}"

@@ -265,5 +265,6 @@ class ReplicatedHistory(SqliteHistory):
                 listener(key)
 
     def _on_replaced(self) -> None:
+        self.copies += 1
         self._pruner.check_all()
         self._index_progress = IndexProgress()

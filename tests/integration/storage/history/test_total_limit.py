@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history import total_limit
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryFullError
 from dkronpy.storage.history.total_limit import TotalLimit, find_level
@@ -110,14 +111,29 @@ async def test_the_default_spares_a_history_that_comes_with_more(path: Path, mon
         assert 15 < len(await kept(history, "a")) < 23
 
 
-async def test_a_copied_history_is_spared_too(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("is_copy", [True, False])
+async def test_only_a_copied_history_is_spared_after_a_leap(path: Path, monkeypatch, is_copy: bool) -> None:
     monkeypatch.setattr(total_limit, "DEFAULT_TOTAL_BYTES", MB)
     async with sqlite(path) as history:
         limit = TotalLimit(history, None)
         await limit.check()
         await record(history, "a", range(40), 50_000)
+        history.copies += is_copy
         await limit.check()
-        assert await kept(history, "a") == [*range(40)]
+        assert await kept(history, "a") == [*range(0 if is_copy else 22, 40)]
+
+
+async def test_drops_no_more_than_needed_and_unfinished_runs_last(make_database: Make) -> None:
+    async with make_database() as history:
+        running = ran("busy", T0, state=ExecutionState.RUNNING, finished=None)
+        await history.write([running], [piece(running, 0, b"x" * 11_000)])
+        for number in range(10):
+            await record(history, f"job-{number}", range(1), 10_000)
+        await TotalLimit(history, 110_000).check()
+        sizes = await history.measure_outputs()
+        assert (sizes["busy"], len(sizes)) == (11_000, 9)
+        await TotalLimit(history, 5000).check()
+        assert await history.measure_outputs() == {}
 
 
 async def test_leaves_room_on_its_disk_and_gives_space_back(path: Path, disk: Disk) -> None:
