@@ -118,10 +118,10 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     jobs, plans = split_documents(context, read_files(context, files, strict=arguments.strict), problems)
     if arguments.strict:
         problems += locate_warnings(plans)
+    former_steps = find_former_steps(context, jobs)
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.
-    former_steps = find_former_steps(context, jobs)
     if arguments.dry_run or problems or former_steps or any(plan.old != plan.new for plan in plans):
         rows = _send_jobs(context, jobs, options, problems, dry_run=True, plans=plans)
     leftovers = _describe_leftovers(former_steps, rows)

@@ -3,7 +3,6 @@
 import json
 import os
 import re
-from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
@@ -240,7 +239,9 @@ def note_manual_jobs(context: CommandContext, jobs: Sequence[FileObject]) -> Non
 
 def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> list[str]:
     """Return the enabled jobs that are in no file, but are named like one of these chains, or like its steps and tied
-    to one."""
+    to one. Jobs that the files name as parents are meant to run."""
+    from dkronpy.client.short_form import has_parent
+
     chains = {job.value["name"]: job.written.chain for job in jobs if job.written and job.written.chain}
     if not chains:
         return []
@@ -255,23 +256,17 @@ def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> li
                 known.add(other)
                 former.append(other)
                 queue.append((other, chain))
-    return former
+    return [name for name in former if not any(has_parent(job.value, name) for job in jobs)]
 
 
 def _find_split_jobs(context: CommandContext, jobs: Sequence[FileObject], known: Set[str]) -> Iterator[str]:
-    """Yield the jobs that run by themselves under a chain's name or former name, unless the chain depends on them."""
-    from dkronpy.client.short_form import has_parent
-
-    steps = defaultdict[str, list[Any]](list)
-    for job in jobs:
-        if job.written and job.written.chain:
-            for name in filter(None, map(job.written.parts[1].fields.get, ("name", "renamed_from"))):
-                steps[str(name)].append(job.value)
-    for name in sorted(steps.keys() - known):
+    """Yield the jobs that run by themselves under a chain's name or former name."""
+    chains = [job.written.parts[1].fields for job in jobs if job.written and job.written.chain]
+    names = {str(chain[field]) for chain in chains for field in ("name", "renamed_from") if chain.get(field)}
+    for name in sorted(names - known):
         with suppress(NotFound):
             old = context.client.job(name)
-            runs = not old["disabled"] and (old["next"] or old["parent_job"] or old["depends_on"])
-            if runs and not any(has_parent(step, name) for step in steps[name]):
+            if not old["disabled"] and (old["next"] or old["parent_job"] or old["depends_on"]):
                 yield name
 
 

@@ -137,6 +137,12 @@ def test_a_step_is_renamed_from_its_whole_name(stored):
     assert jobs.keys() == {"etl-extract", "etl-store", "etl-undo"}
 
 
+def test_a_parent_that_is_named_like_a_step_is_no_former_step(client, apply):
+    apply("name: etl-first\ncommand: x")
+    chain = "name: etl\ndepends_on: etl-first\nsteps: [{name: second, command: y}]"
+    assert [apply(chain, "--strict").code for _ in range(2)] == [0, 0]
+
+
 def test_a_job_that_is_split_into_steps_is_reported_until_it_is_disabled(client, apply):
     apply("name: etl\nschedule: '@daily'\ncommand: x")
     assert (apply(CHAIN, "--strict").code, len(client.jobs())) == (2, 1)
