@@ -4,6 +4,7 @@ An agent's runner and its runs are detached from it, so they are found in /proc:
 its arguments, runs by the mark in their environment.
 """
 
+import atexit
 import http.client
 import json
 import os
@@ -31,6 +32,12 @@ _PORTS: Final = range(20_000, 32_000)  # below the ports that Linux uses for out
 _KEPT: Final = 400
 """The number of most recent ports that are not handed out again."""
 _reserved: Final = deque[socket.socket]()
+
+
+@atexit.register
+def _release_ports() -> None:
+    for mark in _reserved:
+        mark.close()
 
 
 def free_port() -> int:
