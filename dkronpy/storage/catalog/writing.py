@@ -257,8 +257,7 @@ class Writer:
         except contract.StoreConflictError as conflict:
             if conflict.key == record_key:
                 raise AlreadyDoneError("", "a request with this Idempotency-Key has been carried out") from None
-            entry = await self._store.get(conflict.key)
-            await self._mirror.wait_for_revision(0 if entry is None else entry.revision)
+            await self._catch_up(conflict.key)
             return None
         await self._mirror.wait_for_revision(revision)
         return revision
@@ -282,6 +281,12 @@ class Writer:
             # The epoch has only changed because there is a new leader, which is no conflict for this commit.
             revision = entry.revision
 
+    async def _catch_up(self, key: str) -> contract.StoreEntry | None:
+        """Return what the store has under a key, once the mirror has come as far as that write."""
+        if (entry := await self._store.get(key)) is not None:
+            await self._mirror.wait_for_revision(entry.revision)
+        return entry
+
     async def _confirm_unchanged[Record](self, key: str, mirrored: Versioned[Record] | None) -> bool:
         """Return whether the store still has a record as the mirror shows it, so that a write that changes nothing can
         be acknowledged. If not, return once the mirror has changed. Await nothing between reading `mirrored` and
@@ -296,10 +301,8 @@ class Writer:
     async def _guard_dependencies(self) -> Guard:
         """Wait until the mirror shows all records that currently depend on jobs or channels. Return a guard that fails
         if another such record is added."""
-        marker = await self._store.get(self._keys.dependency_marker)
-        revision = 0 if marker is None else marker.revision
-        await self._mirror.wait_for_revision(revision)
-        return Guard(self._keys.dependency_marker, revision)
+        marker = await self._catch_up(self._keys.dependency_marker)
+        return Guard(self._keys.dependency_marker, 0 if marker is None else marker.revision)
 
     def _audit(
         self,

@@ -20,11 +20,8 @@ class IdempotencyRecords(Writer):
 
     async def find(self, id: tuple[str, str]) -> IdempotencyRecord | None:
         """Return a record once this server's copy of the store shows the request's effect. Raises StoreError."""
-        entry = await self._store.get(self._keys.idempotency_record(*id))
-        if entry is None:
-            return None
-        await self._mirror.wait_for_revision(entry.revision)
-        return self._keys.idempotency_record.decode(entry.value)
+        entry = await self._catch_up(self._keys.idempotency_record(*id))
+        return None if entry is None else self._keys.idempotency_record.decode(entry.value)
 
     async def prune(self) -> None:
         """Delete expired records, and the oldest records of callers who have too many. Raises StoreError."""

@@ -118,8 +118,7 @@ class JobRecordWriter(Writer):
             key = self._keys.job(check_name(name))
         except ValueError:  # No job has such a name.
             return
-        if (entry := await self._store.get(key)) is not None:
-            await self._mirror.wait_for_revision(entry.revision)
+        await self._catch_up(key)
 
     async def change(
         self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False

@@ -79,8 +79,8 @@ class LeaderRequestWriter(Writer):
         """Return once the mirror shows this run as a trigger or in flight. If the store has neither, return once it
         shows the leader's newest commit, and with it whatever the run has triggered."""
         for key in (self._keys.trigger(name, group), self._keys.run(name, group), self._keys.cursor()):
-            if (entry := await self._store.get(key)) is not None:
-                return await self._mirror.wait_for_revision(entry.revision)
+            if await self._catch_up(key) is not None:
+                return
 
     async def cancel(self, name: str, group: int, *, by: str) -> None:
         """Request the cancellation of a trigger whose run has not started yet."""
