@@ -101,7 +101,7 @@ class ApiMiddleware:
                     request[CALLER] = sender
                     if self._mirror.hash_ids and request.match_info.get("job") in self._mirror.hash_ids:
                         _use_current_name(request, self._mirror)
-                    if request.method not in SAFE_METHODS:
+                    if request.method not in SAFE_METHODS and "job" in request.match_info:
                         await self._find_new_job(request)
                     if sender is not ANONYMOUS_CALLER:
                         check_access(request, permission, self._mirror, may_repeat=idempotency.HEADER in headers)
@@ -127,9 +127,9 @@ class ApiMiddleware:
     async def _find_new_job(self, request: web.Request) -> None:
         """Ask the store about the job in the path, if this server doesn't know it. Another server may just have created
         it, and a 404 would tell the caller that there is nothing to delete or stop."""
-        name = request.match_info.get("job")
+        name = request.match_info["job"]
         access, permission = caller(request).access, required_permission(request)
-        if name is None or permission is _PUBLIC or not access.allows(permission):
+        if permission is _PUBLIC or not access.allows(permission):
             return
         job = self._mirror.definitions.get(name)
         if job is not None and access.allows(Permission.VIEW, name, job):  # A hidden job must look like an absent one.

@@ -122,14 +122,14 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.
-    if arguments.dry_run or problems or former_steps or any(plan.old != plan.new for plan in plans):
+    may_refuse = problems or (arguments.strict and former_steps)
+    if arguments.dry_run or may_refuse or any(plan.old != plan.new for plan in plans):
         rows = _send_jobs(context, jobs, options, problems, dry_run=True, plans=plans)
-    leftovers = _describe_leftovers(former_steps, rows)
-    if leftovers and arguments.strict:
+    if arguments.strict and (leftovers := _describe_leftovers(former_steps, rows)):
         raise UsageError("nothing was written: the files have warnings", leftovers)
     if arguments.dry_run:
         _print_dry_run(context, jobs, plans, rows)
-        _note_surprises(context, jobs, leftovers)
+        _note_surprises(context, jobs, _describe_leftovers(former_steps, rows))
         return ExitCode.OK
     results: list[Any] = []
     try:
