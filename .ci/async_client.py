@@ -1,4 +1,4 @@
-"""Generates the asynchronous client, dkronpy/client/aio.py, from dkronpy/client/api.py. Run it after editing api.py."""
+"""Generates the asynchronous client, dkronpy/client/aio.py, from dkronpy/client/api.py."""
 
 import ast
 import subprocess

@@ -35,7 +35,7 @@ def main() -> None:
         if new == old:
             continue
         if options.check:
-            raise SystemExit(f"{page} is out of date: run `python .ci/reference`")
+            raise SystemExit(f"{page} is out of date: run .ci/generate")
         page.write_text(new)
 
 
