@@ -14,7 +14,6 @@ from response_schemas import Schema, field_docstrings
 
 from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.cli.jobs.apply.export import SCHEMA_PATH
-from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND, get_defaults
 from dkronpy.client.short_form import OPTIONS
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.unknown_fields import processor_options
@@ -24,6 +23,7 @@ from dkronpy.core.options.processors import BUILT_IN_PROCESSORS
 from dkronpy.core.values.document import Document, FormatWith, writable_fields
 from dkronpy.core.values.fields import Env
 from dkronpy.executors import found
+from dkronpy.features.documents.kinds import HANDLERS_BY_KIND, get_defaults
 
 TEXT = {"type": ["string", "number", "boolean", "null"]}
 """Files may leave out the quotes around a text, and put them around a number."""

@@ -64,7 +64,7 @@ def execution(job: str, number: int) -> Execution:
     group = START + number * SECOND
     return Execution(
         job=job,
-        group=group,
+        run_id=group,
         attempt=1,
         node=f"n{number % 8}",
         state=STATES[number % len(STATES)],

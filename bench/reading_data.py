@@ -94,7 +94,7 @@ def _execution(job: str, number: int, due: int, size: int) -> Execution:
     started = due + (600 * _SECOND if number % 2003 == 9 else 5_000_000)
     return Execution(
         job=job,
-        group=due,
+        run_id=due,
         attempt=1,
         node=f"n{number % 7}",
         state=ExecutionState.FAILED if exit_code else ExecutionState.SUCCESS,

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from markup import code_list, escape, link_pages, table
 
-from dkronpy.cli.base.hints import find_page
-from dkronpy.cli.base.parser import CommandParser, global_options
 from dkronpy.cli.commands import build_parser, list_commands_by_section
 from dkronpy.cluster.config import add_agent_arguments
+from dkronpy.console.hints import find_page
+from dkronpy.console.parser import CommandParser, global_options
 
 
 def render(part: str = "commands") -> str:

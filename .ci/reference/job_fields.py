@@ -10,12 +10,12 @@ from markup import code_list, escape, meanings_table
 from msgspec.structs import FieldInfo
 from response_schemas import field_docstrings
 
-from dkronpy.cli.jobs.apply.kinds import get_defaults
 from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import Duration, Size, Time
+from dkronpy.features.documents.kinds import get_defaults
 from dkronpy.features.whatif.forecast.fire_series import Effect
 
 SECTIONS = {

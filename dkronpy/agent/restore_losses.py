@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 
 from dkronpy.cluster.leader.maintenance import MAX_EVENTS_IN_STORE
-from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.values.units import format_size
 from dkronpy.storage.backup.file import BackupExecution, BackupHeader, BackupLine, BackupOutput, BackupValue
 from dkronpy.storage.catalog.keys import Keys
@@ -23,7 +23,7 @@ def predict_restore_losses(lines: Iterable[BackupLine], history: History, keys: 
             case BackupHeader() if line.max_runs is not None:
                 return []  # It comes from such a history, which would have deleted any surplus within seconds.
             case BackupExecution(execution) if execution.state.may_have_run:
-                runs[execution.job].add(execution.group)
+                runs[execution.job].add(execution.run_id)
             case BackupOutput(chunk):
                 sizes[chunk.key] += len(chunk.data)
             case BackupValue(key, _):

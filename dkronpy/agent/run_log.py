@@ -5,7 +5,6 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from dkronpy.core.model.nodes.messages import ExecutionStatus
-from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs, format_approximate_duration
 
@@ -20,7 +19,7 @@ def log_node(running: Sequence[ExecutionStatus], now: TimeNs) -> None:
 
     def describe(run: ExecutionStatus) -> tuple[str, str, str]:
         text = "starting" if run.started is None else f"running {format_time(run.started, now)}"
-        return run.key[0], execution_id(*run.key[1:]), text
+        return run.key.job, run.key.id, text
 
     log_items(sorted(running, key=lambda run: (run.started or now, run.key)), describe)
 

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError
-from dkronpy.cli.base.output import StdoutError, sanitize
-from dkronpy.cli.base.parser import CommandParser, argument_type, global_options
-from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, Execution, Job
+from dkronpy.console.context import CommandContext, CommandError
+from dkronpy.console.output import StdoutError, sanitize
+from dkronpy.console.parser import CommandParser, argument_type, global_options
+from dkronpy.console.streams import discard_output, prepare_streams
 from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.values.units import SECOND, format_approximate_duration, parse_duration
 from dkronpy.util.plain_text import join_names

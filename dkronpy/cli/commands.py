@@ -9,9 +9,9 @@ from itertools import pairwise
 from types import ModuleType
 from typing import Final
 
-from dkronpy.cli.base.context import CommandContext, UsageError
-from dkronpy.cli.base.parser import EXIT_CODES_HELP, CommandParser, global_options, print_help
 from dkronpy.cli.tools import format_version
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.parser import EXIT_CODES_HELP, CommandParser, global_options, print_help
 
 _MODULES_BY_SECTION: Final[dict[str, dict[str, str]]] = {
     "jobs": {

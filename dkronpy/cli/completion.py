@@ -11,9 +11,9 @@ from argcomplete import autocomplete
 from argcomplete.completers import BaseCompleter
 from argcomplete.shell_integration import shellcode
 
-from dkronpy.cli.base.context import CommandContext, CommandError
-from dkronpy.cli.base.parser import CommandParser
 from dkronpy.client import Client, ClientError
+from dkronpy.console.context import CommandContext, CommandError
+from dkronpy.console.parser import CommandParser
 
 SHELLS: Final = ("bash", "zsh", "fish")
 _MAX_EXECUTIONS: Final = 50

@@ -5,11 +5,11 @@ import sys
 from argparse import Namespace
 from collections.abc import Sequence
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import OutputFormat, StdoutError, sanitize
-from dkronpy.cli.base.streams import discard_output, prepare_streams
 from dkronpy.cli.commands import build_parser, find_positional_words
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.output import OutputFormat, StdoutError, sanitize
+from dkronpy.console.streams import discard_output, prepare_streams
 
 _SEE_TEAMS = "See `dkron help docs/guides/teams.md`."
 _SEE_TROUBLESHOOTING = "See `dkron help docs/guides/troubleshoot-cluster.md`."
@@ -98,7 +98,7 @@ def _report_error(error: CommandError | ClientError, command: str) -> ExitCode:
 
 def _refer_to_manual(command: str, page: str = "") -> list[str]:
     """Return a note that names this page, or else the page about the command or its group, if there is one."""
-    from dkronpy.cli.base.hints import find_page
+    from dkronpy.console.hints import find_page
 
     page = page or find_page(command) or find_page(command.rpartition(" ")[0])
     return [f"See `dkron help {page}`."] if page else []

@@ -5,8 +5,8 @@ from argparse import Namespace
 from typing import Any
 
 from dkronpy import __version__
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser
+from dkronpy.console.context import CommandContext
+from dkronpy.console.parser import CommandParser
 
 _BANNER = """\
 dkronpy {version}, Python {python}, server {url}

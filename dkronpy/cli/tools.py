@@ -3,8 +3,8 @@
 from argparse import Namespace
 
 from dkronpy import __version__
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser
+from dkronpy.console.context import CommandContext
+from dkronpy.console.parser import CommandParser
 
 KEY_BYTES = 16
 GOSSIP_PROTOCOL_VERSION = 5

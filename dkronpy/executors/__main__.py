@@ -58,7 +58,7 @@ def _create_executor(dispatch: Dispatch) -> AnyExecutor:
     env = {**dispatch.env, "START_TIME": format_epoch_seconds(time.time_ns()), **job_env, **overrides}
     # These come last, because an SSH server only takes the first 128 variables.
     env |= {name: value for name, value in dispatch.chain_env.items() if name not in env}
-    run_id = execution_id(dispatch.group, dispatch.attempt, dispatch.node)
+    run_id = execution_id(dispatch.run_id, dispatch.attempt, dispatch.node)
     return executor(options, Context(dispatch.job, run_id, dispatch.node, env, overrides))
 
 

@@ -5,7 +5,7 @@ Each is one folder with its records, rules, writers, routes, tasks and commands:
 - Its `feature.py` has the one subclass of `Feature` that connects it to a server.
 - Its `__init__.py` says which modules implement its commands, so that `dkron` loads only the one that it needs.
   `COMMANDS` maps each section of the help to commands and their modules. `JOB_COMMANDS` lists the modules that add
-  subcommands to `dkron job`. Commands are the only part of a feature that may import the command line's helpers.
+  subcommands to `dkron job`. Commands are the only part of a feature that may import `console`.
 
 The client's methods and the dashboard's views are not here, because they only use the HTTP API. Fields inside `Job` and
 `JobState` stay in the core, because they are a stored format.

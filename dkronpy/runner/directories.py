@@ -21,8 +21,7 @@ from urllib.parse import quote
 import msgspec
 import yaml
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.core.model.runs.execution import ExecutionKey, execution_id
 from dkronpy.runner.system.capabilities import as_owner
 from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import decode_document
@@ -47,8 +46,8 @@ class RunDirectories:
         return self.data_dir / "runs" / job
 
     def execution_path(self, key: ExecutionKey) -> Path:
-        job, group, attempt, node = key
-        return self.job_path(job) / quote(execution_id(group, attempt, node), safe="")
+        job, run_id, attempt, node = key
+        return self.job_path(job) / quote(execution_id(run_id, attempt, node), safe="")
 
     def create(self, key: ExecutionKey) -> Path:
         """Create an execution's directory. Raises OSError."""
@@ -70,15 +69,15 @@ class RunDirectories:
             self.execution_path(key).rmdir()
         except OSError as error:
             if error.errno not in (errno.ENOTEMPTY, errno.ENOENT):
-                log.warning("can't remove an execution's directory: %s", error, extra={"job": key[0]})
+                log.warning("can't remove an execution's directory: %s", error, extra={"job": key.job})
             return error.errno != errno.ENOENT
         return False
 
     def remove_with_job(self, key: ExecutionKey) -> None:
         """Delete the directories of a job's only execution and of the job. This is too slow for the event loop."""
-        if "/" in key[0]:  # No leader may delete anything outside `runs`.
+        if "/" in key.job:  # No leader may delete anything outside `runs`.
             return
-        for path in filter(os.path.exists, (self.execution_path(key), self.job_path(key[0]))):
+        for path in filter(os.path.exists, (self.execution_path(key), self.job_path(key.job))):
             delete_directory(path)
 
     def prune(self, job: str, in_use: Collection[str]) -> None:
@@ -196,8 +195,8 @@ def _open_as_owner(directory: Path) -> Generator[int]:
 
 
 def _chronological_key(name: str) -> tuple[int, int, str]:
-    group, attempt, node = name.split("-", 2)
-    return int(group), int(attempt), node
+    run_id, attempt, node = name.split("-", 2)
+    return int(run_id), int(attempt), node
 
 
 def delete_directory(directory: Path) -> None:

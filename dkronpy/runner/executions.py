@@ -13,9 +13,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.common_cause import find_common_cause
-from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionState
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.options.executors import HostedConfig, parse_executor_config
 from dkronpy.core.options.http import HttpConfig
@@ -122,7 +122,7 @@ class ExecutionManager(ExecutionListener):
                     self._emit(ended)
             elif name in self._in_earlier_runners:
                 rejected.append((dispatch.key, "an earlier runner has started it already"))
-            elif (state := self._acknowledged.find_state(name, dispatch.group)) is not None:
+            elif (state := self._acknowledged.find_state(name, dispatch.run_id)) is not None:
                 rejected.append((dispatch.key, ALREADY_STARTED_REASON))
                 self._emit(ExecutionEnded(dispatch.key, state, None, time.time_ns(), error=RECALLED_ERROR))
             else:
@@ -166,7 +166,7 @@ class ExecutionManager(ExecutionListener):
         done = [execution for execution in known if execution.finished is not None]
         now = time.time_ns()
         states = {each.id: each.finished.ended.state for each in done if each.finished is not None}
-        self._acknowledged.add(states, now, max((each.key[1] for each in done), default=0))
+        self._acknowledged.add(states, now, max((each.key.run_id for each in done), default=0))
         self._record(journal.Acked(now, list(states)))
         self.flush_journal()
         for execution in done:
@@ -295,7 +295,7 @@ class ExecutionManager(ExecutionListener):
             files_size=files_size,
         )
         # The next runner can read return data from the run's directory again, but couldn't mask the secrets in it.
-        kept_data = data if output.mask is not None or any(result) or is_trial(execution.key[0]) else ""
+        kept_data = data if output.mask is not None or any(result) or is_trial(execution.key.job) else ""
         kept_tail = output.tail if output.is_held else b""
         execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=kept_tail, data=kept_data))
         execution.http_task = None
@@ -314,7 +314,7 @@ class ExecutionManager(ExecutionListener):
     def _needs_packing(self, execution: LocalExecution) -> bool:
         if execution.is_receiving_files:
             return True
-        return not self._files.remove_empty_directories(execution.key[0], execution.id, execution.main)
+        return not self._files.remove_empty_directories(execution.key.job, execution.id, execution.main)
 
     def _pack_files(self, execution: LocalExecution, finish: Callable[[], None]) -> None:
         """Pack the job's files in the background, and then call `finish`. After a crash, the next runner does it."""
@@ -344,11 +344,11 @@ class ExecutionManager(ExecutionListener):
     def _close_directory(self, execution: LocalExecution) -> tuple[str, str]:
         """Return the job's return data and any problem with it. Remove the execution's directory if it is empty."""
         data_and_problem = read_return_data(self._directories.execution_path(execution.key))
-        if is_trial(execution.key[0]):  # No later run has its name, so none would prune it.
+        if is_trial(execution.key.job):  # No later run has its name, so none would prune it.
             self._loop.run_in_executor(None, self._directories.remove_with_job, execution.key)
         elif self._directories.remove_if_empty(execution.key):
-            job = execution.key[0]
-            in_use = {self._directories.execution_path(key).name for key in self._with_directory if key[0] == job}
+            job = execution.key.job
+            in_use = {self._directories.execution_path(key).name for key in self._with_directory if key.job == job}
             self._loop.run_in_executor(None, self._directories.prune, job, in_use)
         return data_and_problem
 
@@ -463,7 +463,7 @@ class ExecutionManager(ExecutionListener):
             elif not task.cancelled():  # `close` cancels it; the next runner reports the execution as lost
                 failure = task.exception()
                 if failure is not None:
-                    log.error("the http executor failed", exc_info=failure, extra={"job": execution.key[0]})
+                    log.error("the http executor failed", exc_info=failure, extra={"job": execution.key.job})
                     self.on_finished(execution, ExecutionState.FAILED, error=f"the http executor failed: {failure!r}")
                 else:
                     state, error, note, connect_error = task.result()
@@ -562,5 +562,5 @@ def _find_common_cause(execution: LocalExecution, error: str) -> str:
     `error` if there is one, and otherwise from the end of the output. A cause that contains a secret is dropped."""
     output = execution.output
     text = format_note(error) if error else output.tail
-    cause = find_common_cause(text, execution.key[3], remote=execution.accepted.hosted)
+    cause = find_common_cause(text, execution.key.node, remote=execution.accepted.hosted)
     return cause if output.mask is None or output.mask.mask_text(cause) == cause else ""

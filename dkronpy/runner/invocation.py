@@ -28,7 +28,7 @@ def merge_job_variables(config: ShellConfig, dispatch: Dispatch) -> dict[str, st
 def build_argv(config: ShellConfig, dispatch: Dispatch) -> tuple[str, ...]:
     if not config.append_run:
         return config.argv
-    return (*config.argv, job_name(dispatch), execution_id(dispatch.group, dispatch.attempt, dispatch.node))
+    return (*config.argv, job_name(dispatch), execution_id(dispatch.run_id, dispatch.attempt, dispatch.node))
 
 
 def job_name(dispatch: Dispatch) -> str:

@@ -24,8 +24,8 @@ from typing import BinaryIO, Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import ExecutionState, Usage
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Usage
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.runner.system.process import MainProcess
 from dkronpy.util.files.durable import sync_directory
@@ -51,8 +51,8 @@ RESERVED_BYTES_PER_EXECUTION: Final = 4096
 
 MAX_ERROR_CHARS: Final = 300
 
-ANY_GROUP: Final = (1 << 63) - 1
-"""The highest `group` that an execution can have."""
+ANY_RUN_ID: Final = (1 << 63) - 1
+"""The highest `run_id` that an execution can have."""
 
 
 class Opened(msgspec.Struct, frozen=True, tag="opened", array_like=True):
@@ -145,8 +145,8 @@ class AckedFingerprints(msgspec.Struct, frozen=True, tag="remembered", array_lik
 
     newest: TimeNs
     prints: bytes
-    last_group: int = ANY_GROUP
-    """None of these executions has a higher `group`."""
+    last_run_id: int = ANY_RUN_ID
+    """None of these executions has a higher `run_id`."""
 
 
 type JournalRecord = Opened | Accepted | Spawned | Stopping | Exited | Finished | Acked | AckedFingerprints
@@ -291,35 +291,35 @@ class AcknowledgedExecutions:
     new executions is mistaken for a known one. The state is a second entry, the fingerprint XOR a mask for that state,
     so that older releases still find the plain fingerprint.
 
-    The `group` of a new execution is its time, and so higher than that of nearly all known ones. Only the batches that
+    The `run_id` of a new execution is its time, and so higher than that of nearly all known ones. Only the batches that
     reach up to it are searched, however many there are."""
 
     def __init__(self, keep: DurationNs) -> None:
         self._retention = keep
         self._recent: set[int] = set()
         self._newest = 0
-        self._last_group = 0
+        self._last_run_id = 0
         self._batches: list[AckedFingerprints] = []
-        """They are sorted by `last_group`."""
+        """They are sorted by `last_run_id`."""
 
-    def add(self, states: Mapping[str, ExecutionState], at: TimeNs, last_group: int = ANY_GROUP) -> None:
+    def add(self, states: Mapping[str, ExecutionState], at: TimeNs, last_run_id: int = ANY_RUN_ID) -> None:
         """Remember the final states of the executions with these ids, and forget expired executions."""
         for name, state in states.items():
             fingerprint = _fingerprint(name)
             self._recent.update((fingerprint, fingerprint ^ _STATE_MASKS.get(state, 0)))
         self._newest = max(self._newest, at)
-        self._last_group = max(self._last_group, last_group)
+        self._last_run_id = max(self._last_run_id, last_run_id)
         # A sorted array needs far less memory than a set, and expires as a whole.
         if len(self._recent) >= _FINGERPRINTS_PER_BATCH:
             self.restore(self._pack_recent())
             self._recent = set()
-            self._last_group = 0
+            self._last_run_id = 0
         self._batches = [batch for batch in self._batches if batch.newest > at - self._retention]
 
     def restore(self, record: AckedFingerprints) -> None:
         """Load what `records` returned."""
         if record not in self._batches:  # Merged journals may have the same batches.
-            insort(self._batches, record, key=lambda batch: batch.last_group)
+            insort(self._batches, record, key=lambda batch: batch.last_run_id)
 
     def records(self) -> Iterator[AckedFingerprints]:
         """Yield everything in memory, for `Journal.compact`."""
@@ -328,22 +328,23 @@ class AcknowledgedExecutions:
             yield self._pack_recent()
 
     def _pack_recent(self) -> AckedFingerprints:
-        return AckedFingerprints(self._newest, array("Q", sorted(self._recent)).tobytes(), self._last_group)
+        return AckedFingerprints(self._newest, array("Q", sorted(self._recent)).tobytes(), self._last_run_id)
 
-    def find_state(self, name: str, group: int = 0) -> ExecutionState | None:
+    def find_state(self, name: str, run_id: int = 0) -> ExecutionState | None:
         """Return an execution's final state: `lost` if only its id is remembered, and None if it is unknown."""
         fingerprint = _fingerprint(name)
-        if not self._has(fingerprint, group):
+        if not self._has(fingerprint, run_id):
             return None
         return next(
-            (state for state, bits in _STATE_MASKS.items() if self._has(fingerprint ^ bits, group)), ExecutionState.LOST
+            (state for state, bits in _STATE_MASKS.items() if self._has(fingerprint ^ bits, run_id)),
+            ExecutionState.LOST,
         )
 
-    def _has(self, fingerprint: int, group: int) -> bool:
+    def _has(self, fingerprint: int, run_id: int) -> bool:
         if fingerprint in self._recent:
             return True
         for batch in reversed(self._batches):
-            if batch.last_group < group:
+            if batch.last_run_id < run_id:
                 break
             fingerprints = memoryview(batch.prints).cast("Q")
             position = bisect_left(fingerprints, fingerprint)

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from types import FrameType
 from typing import Final
 
-from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import Usage
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded
+from dkronpy.core.model.runs.execution import ExecutionKey, Usage
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.shell import ShellConfig

@@ -13,7 +13,8 @@ from typing import Final, cast
 import msgspec
 
 from dkronpy.core.model.nodes import messages
-from dkronpy.core.model.nodes.messages import Dispatch, ExecutionKey, ExecutionStatus
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionStatus
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.runner.slots import RunnerSlot
 
 log = logging.getLogger(__name__)

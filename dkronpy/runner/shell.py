@@ -50,7 +50,7 @@ def _directory_variables(config: ShellConfig, dispatch: Dispatch, directory: Pat
     """Return the variables of an execution with its own directory."""
     variables = {"CI": "true", "RUN_DIR": str(directory), "JOB_DIR": str(directory.parent), "DATA_DIR": str(data_dir)}
     if config.jenkins_env:
-        execution = execution_id(dispatch.group, dispatch.attempt, dispatch.node)
+        execution = execution_id(dispatch.run_id, dispatch.attempt, dispatch.node)
         variables |= {
             "BUILD_NUMBER": execution,
             "BUILD_ID": execution,

@@ -14,8 +14,8 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.runner.secret_values import SecretMask
 from dkronpy.runner.slots import list_slots

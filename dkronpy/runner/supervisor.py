@@ -141,7 +141,7 @@ class ProcessSupervisor:
             )
             return
         except Exception as error:
-            log.exception("can't start a command", extra={"job": execution.key[0]})
+            log.exception("can't start a command", extra={"job": execution.key.job})
             mask = execution.output.mask
             reason = describe_exception(error, None if mask is None else mask.mask_text)
             self._listener.on_finished(execution, ExecutionState.FAILED, None, f"can't start the command: {reason}")
@@ -270,7 +270,7 @@ class ProcessSupervisor:
             try:
                 cgroup.create()
             except OSError as error:
-                log.warning("a run of %s gets no cgroup: %s", execution.key[0], error)
+                log.warning("a run of %s gets no cgroup: %s", execution.key.job, error)
             else:
                 execution.cgroup = cgroup
 

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner import journal
-from dkronpy.runner.journal import ANY_GROUP, Accepted, AcknowledgedExecutions, Finished, Journal, JournalRecord
+from dkronpy.runner.journal import ANY_RUN_ID, Accepted, AcknowledgedExecutions, Finished, Journal, JournalRecord
 from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection
 from dkronpy.runner.slots import RunnerSlot, create_slot, list_slots
 
@@ -58,8 +58,10 @@ def find_unacknowledged(
                 states = {
                     name: executions[name].state if name in executions else ExecutionState.LOST for name in record.ids
                 }
-                groups = (executions[name].accepted.key[1] if name in executions else ANY_GROUP for name in record.ids)
-                memory.add(states, record.at, max(groups, default=0))
+                run_ids = (
+                    executions[name].accepted.key.run_id if name in executions else ANY_RUN_ID for name in record.ids
+                )
+                memory.add(states, record.at, max(run_ids, default=0))
                 acknowledged.update(record.ids)
             case journal.AckedFingerprints():
                 memory.restore(record)

@@ -24,14 +24,13 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import (
     DispatchBatch,
     ExecutionEnded,
-    ExecutionKey,
     ExecutionStarted,
     ExecutionStatus,
     Inventory,
     ResultsStored,
     ToNode,
 )
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.state.outbox import DeliveryResult

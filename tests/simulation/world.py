@@ -11,23 +11,23 @@ from typing import Any
 import msgspec
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.cluster.leader.commit import step_to_operations
+from dkronpy.cluster.leader.commit import batch_to_operations
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, ExecutionStatus, Inventory
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ExecutionStatus, Inventory
 from dkronpy.core.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.external_runs import HostReport
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.placement.roster import KnownNode
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.clock_correction import (
     adopted_definitions,
     correct_edits,
@@ -180,7 +180,7 @@ class World:
 
     def cancel(self, name: str, group: int) -> None:
         """Cancel a trigger that has not been carried out yet."""
-        self.kill((name, group, 0, ""), by="me")
+        self.kill(ExecutionKey(name, group, 0, ""), by="me")
 
     def kill(self, key: ExecutionKey, *, by: str) -> None:
         """End an execution."""
@@ -311,7 +311,7 @@ class World:
             state, edits = store.states.get(name, JobState()), store.edits.get(name, [])
             groups = [Run(record.unpack(), record.children) for key, record in store.runs.items() if key[0] == name]
             records = [
-                e for key, e in self.history.items() if key[0] == name and max(e.group, e.last) >= rewind_time(now)
+                e for key, e in self.history.items() if key[0] == name and max(e.run_id, e.last) >= rewind_time(now)
             ]
             held = adopted_definitions(state, store.jobs.get(name), edits)
             found = correct_job(name, state, held, groups, records, cursor, now)
@@ -383,7 +383,7 @@ class World:
         step = plan(scheduler, self.leader_now, self.max_parts - 3)
         if step is None:
             return False
-        check_size(_GUARDS, step_to_operations(step, _KEYS), self.max_parts)
+        check_size(_GUARDS, batch_to_operations(step, _KEYS), self.max_parts)
         if self._chance(0.02):
             self.crash()  # before the commit
             return False
@@ -406,7 +406,7 @@ class World:
     def _chance(self, probability: float) -> bool:
         return self.faults and self.rng.random() < probability
 
-    def _commit(self, step: Step) -> None:
+    def _commit(self, step: Batch) -> None:
         store = self.store
         _apply(store.runs, step.runs)
         _apply(store.states, step.states)
@@ -432,7 +432,7 @@ class World:
     def committed(self) -> None:
         """Called after every commit."""
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         assert self.scheduler is not None
         for dispatch in step.dispatches:
             node = self.nodes[dispatch.dispatch.node]

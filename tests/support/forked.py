@@ -42,7 +42,7 @@ _IMPORTED = (
     "dkronpy.storage.store.embedded.store",
     "dkronpy.storage.store.etcd.store",
 )
-_IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.features")
+_IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.console", "dkronpy.features")
 """Packages whose modules are all imported, although a real process loads each only when it needs it."""
 _NEEDS_AN_EXTRA = "dkronpy.features.traces."
 

@@ -27,7 +27,7 @@ async def log_cluster(mirror: Mirror, jobs: JobJsonCache, now: TimeNs) -> None:
     log.info("%d in flight, %d waiting, %d to come%s", len(active), len(waiting), len(upcoming), paused)
 
     # A run takes one slot of its concurrency group, even if it has executions on several nodes.
-    used = Counter({(run.job, run.group): run.concurrency_group for run in active}.values())
+    used = Counter({(run.job, run.run_id): run.concurrency_group for run in active}.values())
 
     def describe_slots(run: Execution) -> str:
         if not (name := run.concurrency_group):

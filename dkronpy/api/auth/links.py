@@ -159,11 +159,11 @@ class LinkRoutes(ContextResource, tag="links"):
 
         200: The trigger is stored.
         410: The link has expired or has been used."""
-        group = await self._catalog.links.use(name, token, self._owners.find_lost_access, traceparent_of(request))
+        run_id = await self._catalog.links.use(name, token, self._owners.find_lost_access, traceparent_of(request))
         id, _, _ = token.partition(".")
         name = self._catalog.links.find_job(name, token)
-        log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})
-        return self._respond_used(request, IdempotentRequest(name, str(group)))
+        log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": run_id})
+        return self._respond_used(request, IdempotentRequest(name, str(run_id)))
 
     def _list_links(self, job: str) -> list[LinkSchema]:
         links = sorted(self._catalog.links.list_for_job(job).items(), key=lambda item: (item[1].value.since, item[0]))

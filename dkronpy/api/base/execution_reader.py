@@ -14,8 +14,7 @@ import msgspec
 from dkronpy.api.base.read_barrier import ReadBarrier
 from dkronpy.api.base.responses import invalid
 from dkronpy.core.model.deleted_job import is_in_trash, trash_name
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, parse_execution_id
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import DeletedJobs, FinishedDependents
@@ -47,10 +46,10 @@ class ExecutionReader:
     async def get(self, key: ExecutionKey) -> Execution | None:
         """Return one execution; None if there is none. An execution of a deleted job whose name is in use again is
         found until it has ended, so that it can be killed."""
-        until = self.deleted_jobs.until.get(key[0])
-        stored = self._mirror.executions.get(key[0], {}).get(key)
+        until = self.deleted_jobs.until.get(key.job)
+        stored = self._mirror.executions.get(key.job, {}).get(key)
         if stored is None:
-            await self._barrier.wait([key[0]])
+            await self._barrier.wait([key.job])
         execution = await self._history.get(*key)
         if stored is not None:
             execution = stored.value if execution is None else _pick_newer(stored.value, execution)
@@ -59,14 +58,14 @@ class ExecutionReader:
     async def find(self, id: str, job: str | None = None, *, jobs: frozenset[str] | None = None) -> list[Execution]:
         """Return the executions with this id or external id, newest first: of one `job`, of some `jobs`, or of all."""
         try:
-            group, attempt, node = parse_execution_id(id)
+            run_id, attempt, node = parse_execution_id(id)
         except ValueError:
             return await self._find_external(id, ExecutionQuery(job=job, jobs=jobs))
         if job is not None:
-            execution = await self.get((job, group, attempt, node))
+            execution = await self.get(ExecutionKey(job, run_id, attempt, node))
             executions: list[Execution] = [] if execution is None else [execution]
         else:
-            run, _ = await self.newest(ExecutionQuery(group=group, node=node, jobs=jobs))
+            run, _ = await self.newest(ExecutionQuery(run_id=run_id, node=node, jobs=jobs))
             executions = [execution for execution in run if execution.attempt == attempt]
         return executions or await self._find_external(id, ExecutionQuery(job=job, jobs=jobs))
 
@@ -152,8 +151,8 @@ class ExecutionReader:
         async for stored in self._history.scan(query):
             yield select([execution for execution in stored if execution.key not in keys] if keys else stored)
 
-    async def of_run(self, job: str, group: int) -> list[Execution]:
-        executions, _ = await self.newest(ExecutionQuery(job=job, group=group))
+    async def of_run(self, job: str, run_id: int) -> list[Execution]:
+        executions, _ = await self.newest(ExecutionQuery(job=job, run_id=run_id))
         return executions
 
     async def count(self, query: ExecutionQuery) -> int:
@@ -221,7 +220,7 @@ class ExecutionReader:
 
 def _is_listed(execution: Execution, query: ExecutionQuery) -> bool:
     # A running trial is listed, so that it can be killed. Its result is no job's result.
-    if query.job is None and query.group is None and is_trial(execution.job):
+    if query.job is None and query.run_id is None and is_trial(execution.job):
         return not execution.state.is_final
     return not is_in_trash(execution.job)
 

@@ -189,8 +189,8 @@ class RunSchema(msgspec.Struct, frozen=True, gc=False):
     run_id: RunId
 
 
-def describe_run(group: int) -> RunSchema:
-    return RunSchema(group, str(group))
+def describe_run(run_id: int) -> RunSchema:
+    return RunSchema(run_id, str(run_id))
 
 
 class ParentRunSchema(msgspec.Struct, frozen=True, gc=False):
@@ -204,7 +204,9 @@ class ParentRunSchema(msgspec.Struct, frozen=True, gc=False):
 
 
 def describe_parent_runs(runs: Iterable[ParentRun]) -> list[ParentRunSchema]:
-    return [ParentRunSchema(run.job, run.group, str(run.group), time_or_null(run.at), bool(run.files)) for run in runs]
+    return [
+        ParentRunSchema(run.job, run.run_id, str(run.run_id), time_or_null(run.at), bool(run.files)) for run in runs
+    ]
 
 
 class DeclinedSchema(msgspec.Struct, frozen=True, gc=False):
@@ -334,8 +336,8 @@ def describe_execution(execution: Execution, output: StoredOutput | None, with_o
         success=execution.success,
         output=text if with_output else UNSET,
         node_name=execution.node,
-        group=execution.group,
-        run_id=str(execution.group),
+        group=execution.run_id,
+        run_id=str(execution.run_id),
         attempt=execution.attempt,
         output_truncated=(output is not None and output.start > 0) if with_output else UNSET,
         state=execution.state,

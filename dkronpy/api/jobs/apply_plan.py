@@ -73,7 +73,7 @@ def find_ended_runs(plan: JobPlan, mirror: Mirror) -> Sequence[str]:
     if plan.stored is None or plan.action == "unchanged" or not (plan.stored.value.approval or plan.job.approval):
         return ()
     unfinished = unfinished_executions(mirror, plan.stored.value.name)
-    return sorted({str(each.group) for each in unfinished if each.state is ExecutionState.QUEUED})
+    return sorted({str(each.run_id) for each in unfinished if each.state is ExecutionState.QUEUED})
 
 
 def warn_about_sets(plan: JobPlan, others: Mapping[str, Versioned[Job]]) -> None:

@@ -127,7 +127,7 @@ def waiting_parent_runs(mirror: Mirror, job: Job, now: TimeNs) -> list[ParentRun
 
     def counts(run: ParentRun) -> bool:
         common = kinship.common_ancestors(run.job)
-        if any(run.ancestry.get(name, run.at) < state_of(mirror, name).status_group for name in common):
+        if any(run.ancestry.get(name, run.at) < state_of(mirror, name).status_run_id for name in common):
             return False
         return not common.isdisjoint(run.ancestry) or (run.chain.past_time or run.at) >= now - dependency.window
 

@@ -116,7 +116,7 @@ class GroupRoutes(ContextResource, tag="groups"):
         holding: dict[str, _Runs] = {}
         waiting: dict[str, _Runs] = {}
         for execution in self._mirror.in_flight():
-            run = (execution.job, execution.group)
+            run = (execution.job, execution.run_id)
             if execution.concurrency_group:
                 holding.setdefault(execution.concurrency_group, {})[run] = execution
             elif (
@@ -154,7 +154,7 @@ class GroupRoutes(ContextResource, tag="groups"):
 def _describe_runs(found: _Runs, visibility: Visibility) -> list[GroupUseSchema]:
     oldest_first = sorted(found.values(), key=attrgetter("decided"))
     visible = (run for run in oldest_first if visibility.unlimited or run.job in visibility.jobs)
-    return [GroupUseSchema(run.job, run.group, str(run.group), time_or_null(run.decided)) for run in visible]
+    return [GroupUseSchema(run.job, run.run_id, str(run.run_id), time_or_null(run.decided)) for run in visible]
 
 
 def _no_group(name: str) -> HttpError:

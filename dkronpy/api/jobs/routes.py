@@ -90,8 +90,8 @@ class JobRoutes(ContextResource, tag="jobs"):
         return self._respond_run(request, self._replayed_job(request, replayed), int(replayed.id))
 
     def _replay_write(self, request: Request, replayed: IdempotentRequest, status: int = 200) -> Response:
-        group = int(replayed.id) if replayed.id else None
-        written = JobWriteResult(self._replayed_job(request, replayed), replayed.created, group)
+        run_id = int(replayed.id) if replayed.id else None
+        written = JobWriteResult(self._replayed_job(request, replayed), replayed.created, run_id)
         return self._respond(request, written, status=201 if replayed.created else status)
 
     @route("GET /v1/jobs/{job}", Permission.VIEW)
@@ -226,13 +226,13 @@ class JobRoutes(ContextResource, tag="jobs"):
             record = to_trigger(spec, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
             return msgspec.structs.replace(record, traceparent=traceparent_of(request))
 
-        group = await self._catalog.requests.trigger(name, trigger)
-        assert group is not None, "a trigger without conditions is always written"
+        run_id = await self._catalog.requests.trigger(name, trigger)
+        assert run_id is not None, "a trigger without conditions is always written"
         warnings = find_unknown_fields(TriggerSpec, data)
-        return self._respond_run(request, self._mirror.jobs.get(name, stored), group, warnings)
+        return self._respond_run(request, self._mirror.jobs.get(name, stored), run_id, warnings)
 
-    def _respond_run(self, request: Request, job: Versioned[Job], group: int, warnings: _Warnings = ()) -> Response:
-        body = _extend_job_json(self._context.job_body(request, job), group, warnings)
+    def _respond_run(self, request: Request, job: Versioned[Job], run_id: int, warnings: _Warnings = ()) -> Response:
+        body = _extend_job_json(self._context.job_body(request, job), run_id, warnings)
         return responses.respond_bytes(request, body, headers={"Location": request.path})
 
     def _replayed_job(self, request: Request, replayed: IdempotentRequest) -> Versioned[Job]:
@@ -307,7 +307,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         stored = written.job
         last_fire_warnings = find_last_fire_warnings(stored.value, self._context.exclusions)
         warnings = [*warnings, *last_fire_warnings, *refusal_warnings(self._services)(stored.value)]
-        body = _extend_job_json(self._context.job_body(request, stored), written.group, warnings)
+        body = _extend_job_json(self._context.job_body(request, stored), written.run_id, warnings)
         name = stored.value.name
         location = f"/v1/jobs/{name if name.isascii() else quote(name)}"
         headers = {"Location": location, "ETag": requests.etag(stored.revision)}
@@ -355,10 +355,10 @@ def _without_script(encoded: msgspec.Raw) -> bytes:
     return responses.encode(job)
 
 
-def _extend_job_json(body: bytes, group: int | None, warnings: _Warnings) -> bytes:
+def _extend_job_json(body: bytes, run_id: int | None, warnings: _Warnings) -> bytes:
     """Add the triggered run and the warnings, if there are any, to a job's cached JSON without decoding it."""
-    if group is not None:
-        body = b'%b,"run":%b}' % (body[:-1], responses.encode(describe_run(group)))
+    if run_id is not None:
+        body = b'%b,"run":%b}' % (body[:-1], responses.encode(describe_run(run_id)))
     if warnings:
         body = b'%b,"warnings":%b}' % (
             body[:-1],

@@ -65,7 +65,7 @@ class TrashRoutes(ContextResource, tag="jobs"):
             raise HttpError(409, f"job {name!r} can't be brought back: {'; '.join(missing)}")
         written = await self._catalog.jobs.undelete(id, visibility.mark_private_parents(job), by=author_of(request))
         await self._mirror.compiler.compile_pending([job])
-        if not any(run.group <= record.since for run in self._mirror.in_flight() if run.job == name):
+        if not any(run.run_id <= record.since for run in self._mirror.in_flight() if run.job == name):
             with suppress(TimeoutError):  # The job is back, and the next leader does the rest.
                 await asyncio.wait_for(self._mirror.wait_until_absent(self._mirror.keys.trash, id), WAIT_SECONDS)
         return respond_bytes(request, self._context.job_body(request, written.job))

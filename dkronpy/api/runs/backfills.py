@@ -276,7 +276,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     def _describe(self, request: Request, name: str, backfill: Backfill) -> BackfillSchema:
         progress = backfill_progress(backfill, state_of(self._mirror, name))
         executions = (stored.value for stored in self._mirror.executions.get(name, {}).values())
-        in_flight = {execution.group for execution in executions if is_backfill_in_flight(execution)}
+        in_flight = {execution.run_id for execution in executions if is_backfill_in_flight(execution)}
         if progress.ended:
             unfinished = progress.started < len(backfill.fires)
             state = BackfillState.CANCELLED if unfinished else BackfillState.FINISHED

@@ -16,7 +16,7 @@ from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.dependency import ParentOutcome
-from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.related_runs.chain_progress import ChainState, ChainStep, StepRun, StepState, chain_state
 from dkronpy.util.plain_text import join_names
 
@@ -74,11 +74,11 @@ class ChainRoutes(ContextResource, tag="executions"):
 
         Steps that the caller may not see are left out, and don't count for the chain's state. The search covers
         up to 1,000 steps and their newest 20,000 executions."""
-        group = parse_run_id(id)
-        if not await allows_run(self._context, request, Permission.VIEW, name, group):
+        run_id = parse_run_id(id)
+        if not await allows_run(self._context, request, Permission.VIEW, name, run_id):
             raise no_job(name)
-        chain = await RelatedRunReader(self._context).read_chain(name, group)
-        self._context.check_not_moving(group, name, *(() if chain is None else chain.steps))
+        chain = await RelatedRunReader(self._context).read_chain(name, run_id)
+        self._context.check_not_moving(run_id, name, *(() if chain is None else chain.steps))
         if chain is None:
             self._context.require_job(name)
             raise no_run(name, id)
@@ -94,8 +94,8 @@ class ChainRoutes(ContextResource, tag="executions"):
         return ChainSchema(state, ended, schemas, chain.is_truncated)
 
     async def _may_see(self, request: Request, step: ChainStep) -> bool:
-        group = min((run.group for run in (*step.runs, *step.earlier_runs)), default=MAX_RUN_ID)
-        return await allows_run(self._context, request, Permission.VIEW, step.job, group)
+        run_id = min((run.run_id for run in (*step.runs, *step.earlier_runs)), default=MAX_RUN_ID)
+        return await allows_run(self._context, request, Permission.VIEW, step.job, run_id)
 
 
 def _describe(
@@ -141,7 +141,7 @@ def _explain(step: ChainStep, causes: str) -> str:
 def _describe_run(run: StepRun, executions: Mapping[ExecutionKey, ExecutionSchema]) -> ChainRunSchema:
     has_ended = run.executions and all(execution.state.is_final for execution in run.executions)
     return ChainRunSchema(
-        run_id=str(run.group),
+        run_id=str(run.run_id),
         state=run.state,
         started_at=time_or_null(min((each.started for each in run.executions if each.started), default=None)),
         finished_at=time_or_null(run.ended_at if has_ended else None),

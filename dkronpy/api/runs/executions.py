@@ -61,10 +61,10 @@ MAX_DAYS: Final = 365
 _STARTED_STATES: Final = frozenset((ExecutionState.RUNNING, *ENDED_STATES))
 """The states of executions that their nodes have started, or tried to."""
 _SORT_KEYS: Final[dict[str, Callable[[Execution], Any]]] = {
-    "id": lambda e: (e.started or e.group, e.attempt, e.node),
-    "started_at": lambda e: (e.started or e.group, e.attempt, e.node),
+    "id": lambda e: (e.started or e.run_id, e.attempt, e.node),
+    "started_at": lambda e: (e.started or e.run_id, e.attempt, e.node),
     "finished_at": lambda e: e.finished or 0,
-    "group": lambda e: (e.group, e.attempt),
+    "group": lambda e: (e.run_id, e.attempt),
     "attempt": lambda e: e.attempt,
     "job_name": lambda e: e.job,
     "node_name": lambda e: e.node,
@@ -191,7 +191,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         409: Several jobs have an execution with this id. The error names them."""
         found = await self._executions.find(id, jobs=self._visibility_of(request).names_or_deleted)
         matches = [
-            one for one in found if await allows_run(self._context, request, Permission.VIEW, one.job, one.group)
+            one for one in found if await allows_run(self._context, request, Permission.VIEW, one.job, one.run_id)
         ]
         if not matches:
             raise responses.no_execution(id)
@@ -201,7 +201,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         return await self._describe(request, matches[0], limit())
 
     async def _describe(self, request: Request, execution: Execution, limit: int | None) -> ExecutionSchema:
-        shown = await allows_run(self._context, request, Permission.OUTPUT, execution.job, execution.group)
+        shown = await allows_run(self._context, request, Permission.OUTPUT, execution.job, execution.run_id)
         (result,) = await describe_with_output(self._context, request, [execution], output_tail(limit, 1), shown=shown)
         return result
 
@@ -212,7 +212,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         jobs = cooperatively({run.job for run in running})
         visible = {job async for job in jobs if await allows_run(self._context, request, Permission.VIEW, job)}
         running = [run for run in running if run.job in visible]
-        running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
+        running.sort(key=lambda execution: (execution.started or execution.run_id, execution.job))
         return await responses.respond_counted(request, running, lambda run: describe_execution(run, None))
 
     @route("POST /v1/jobs/{job}/executions/{execution}/kill", Permission.RUN, errors=[409, 503, 507])
@@ -276,7 +276,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         query = ExecutionQuery(
             job=job,
             jobs=self._select_jobs(request, job, deleted, filters),
-            group=filters.run_id or filters.group() or None,
+            run_id=filters.run_id or filters.group() or None,
             states=_STARTED_STATES if started else filters.status or None,
             node=filters.node or None,
             since=since,
@@ -326,30 +326,30 @@ class ExecutionRoutes(ContextResource, tag="executions"):
 
 
 async def allows_run(
-    context: ApiContext, request: Request, permission: Permission, name: str, group: int = MAX_RUN_ID
+    context: ApiContext, request: Request, permission: Permission, name: str, run_id: int = MAX_RUN_ID
 ) -> bool:
     """Runs outlive their job. Roles that select jobs by owner or metadata then go by the last definition of the job
     that had this name when the run began."""
     if context.visibility(request).allows(permission, name):
         return True
-    deleted = await _find_last_definition(context, name, group)
+    deleted = await _find_last_definition(context, name, run_id)
     return deleted is not None and caller(request).access.allows(permission, name, deleted)
 
 
-async def _find_last_definition(context: ApiContext, name: str, group: int = MAX_RUN_ID) -> Job | None:
+async def _find_last_definition(context: ApiContext, name: str, run_id: int = MAX_RUN_ID) -> Job | None:
     """Return the last definition of the deleted job that had this name when a run began. None if the name is in use."""
     if name in context.services.mirror.jobs:
         return None
     edits = await context.services.catalog.jobs.list_edits(name)
-    return next((edit.job for edit in reversed(edits) if edit.job is not None and edit.job.created <= group), None)
+    return next((edit.job for edit in reversed(edits) if edit.job is not None and edit.job.created <= run_id), None)
 
 
 async def require_execution(context: ApiContext, request: Request, job: str, id: str) -> Execution:
     """Return a job's execution by its id or its external id, if the caller has the route's permission for it. Raises
     HttpError 404."""
     matches = await context.executions.find(id, job)
-    group = matches[0].group if matches else MAX_RUN_ID
-    if not await allows_run(context, request, required_permission(request), job, group):
+    run_id = matches[0].run_id if matches else MAX_RUN_ID
+    if not await allows_run(context, request, required_permission(request), job, run_id):
         raise responses.no_job(job)
     if not matches:
         raise responses.no_execution(id, job)
@@ -401,5 +401,5 @@ def _with_start(item: ExecutionSchema) -> ExecutionSchema:
 def _has_recovered(mirror: Mirror, execution: Execution) -> bool:
     """Whether the execution's job has worked since."""
     state = state_of(mirror, execution.job)
-    failing = state.outage is not None and not state.outage.ended and 0 < state.outage.group <= execution.group
+    failing = state.outage is not None and not state.outage.ended and 0 < state.outage.run_id <= execution.run_id
     return not failing and (state.last_success or 0) > (execution.finished or execution.decided)

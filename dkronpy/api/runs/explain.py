@@ -139,7 +139,7 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         )
         run = query.run or 0
         if not run and query.at is not None and moment.executions:
-            run = moment.run[0].group
+            run = moment.run[0].run_id
         failure = ExplainRequest(visibility, job, edits, run, None if query.at is None else moment.end - 1, now, show)
         records = [schemas.describe_execution(execution, None, with_output=False) for execution in moment.executions]
         following = None
@@ -204,11 +204,11 @@ class _FireExplainer(ContextUser):
         """Say how a later run has repeated the work of one that did not succeed, if any has."""
         if not moment.executions or (run := Run(moment.run)).succeeded or run.first.count > 1:
             return ""
-        series = await RelatedRunReader(self._context).read_series(run.job, run.group, limit=1000)
+        series = await RelatedRunReader(self._context).read_series(run.job, run.run_id, limit=1000)
         if (latest := series.latest_of(run)) is run:
             return ""
         words = explain_run([*latest.executions.values()], self._job, self._context.shown_pause, self._show).words
-        return f"On {self._show(latest.group)}, {words}."
+        return f"On {self._show(latest.run_id)}, {words}."
 
     def add_triggers(self, explanation: VerdictText, moment: JobMoment) -> VerdictText:
         """Add the triggers for that time whose runs have not started to an explanation."""
@@ -235,7 +235,7 @@ class _FireExplainer(ContextUser):
         runs = group_by_run(page)
         nearby: list[NearbyFireSchema] = []
         if moment.job is not None and moment.schedule is not None:
-            newest = max([moment.job.since, *(max(one.group, one.last) for run in runs[:1] for one in run)])
+            newest = max([moment.job.since, *(max(one.run_id, one.last) for run in runs[:1] for one in run)])
             fire = last_fire(moment.job, moment.schedule, newest, moment.start)
             while fire is not None and len(nearby) < count:
                 nearby.append(self._describe_fire(moment.job, fire))
@@ -253,7 +253,7 @@ class _FireExplainer(ContextUser):
             runs = (await MomentReader(self._context).read_runs(job.name, moment.end, end - 1))[::-1]
         nearby = [self._describe_run(run, job) for run in runs[:count]]
         schedule = readable_schedule(job)
-        last = max([moment.end - 1, job.since, *(max(one.group, one.last) for run in runs for one in run)])
+        last = max([moment.end - 1, job.since, *(max(one.run_id, one.last) for run in runs for one in run)])
         while schedule is not None and len(nearby) < count and (fire := next_fire(job, schedule, last)) is not None:
             nearby.append(self._describe_fire(job, fire))
             last = fire
@@ -263,7 +263,7 @@ class _FireExplainer(ContextUser):
         first = run[0]
         explanation = explain_run(run, job, self._context.shown_pause, self._show)
         # a backfilled fire belongs to the past, but its run is listed at the time of the backfill
-        at = first.group if first.trigger is Trigger.BACKFILL else due_time(first)
+        at = first.run_id if first.trigger is Trigger.BACKFILL else due_time(first)
         return NearbyFireSchema(format_rfc3339(at), explanation.verdict, _worst_state(run), explanation.words)
 
     def _describe_fire(self, job: Job, fire: TimeNs) -> NearbyFireSchema:

@@ -106,9 +106,9 @@ class MomentReader(ContextUser):
 
 def due_time(execution: Execution) -> TimeNs:
     """Return when a run should have started. For a backfill, that is long before the run was created."""
-    return execution.fire or execution.group
+    return execution.fire or execution.run_id
 
 
 def group_by_run(executions: Sequence[Execution]) -> list[list[Execution]]:
     """Divide executions, which are ordered by run, into runs."""
-    return [list(run) for _, run in itertools.groupby(executions, key=lambda execution: execution.group)]
+    return [list(run) for _, run in itertools.groupby(executions, key=lambda execution: execution.run_id)]

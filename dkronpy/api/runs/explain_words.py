@@ -120,7 +120,7 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
 
 def _describe_reason(record: Execution, job: Job | None, show: TimeFormatter) -> str:
     """Return why a run waits or did not take place. Other runs are named by their times instead of their ids."""
-    words = explain_reason(record, lambda group: f"the run of {show(group)}")
+    words = explain_reason(record, lambda run_id: f"the run of {show(run_id)}")
     if record.reason == Reason.CANCELLED and record.ended_by:
         return f"{user_name(record.ended_by)} cancelled it while it waited"
     if job is None:
@@ -150,7 +150,7 @@ def _describe_trigger(execution: Execution, show: TimeFormatter) -> str:
         return f"it ran{past} after {_describe_parents(origin.parents, show)}, and "
     words = _TRIGGER_WORDS[execution.trigger].format(by=user_name(origin.by if origin is not None else ""))
     if execution.trigger is Trigger.BACKFILL:
-        words += f" on {show(execution.group)}"
+        words += f" on {show(execution.run_id)}"
     return f"{words}, and " if words else ""
 
 

@@ -17,8 +17,7 @@ from dkronpy.api.base.responses import HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import execution_id
+from dkronpy.core.model.runs.execution import ExecutionKey, execution_id
 from dkronpy.core.model.runs.external_run_spec import ExternalRunSpec, is_run_id
 from dkronpy.core.model.runs.external_runs import RunPing
 
@@ -84,8 +83,8 @@ class ExternalRunRoutes(ContextResource, tag="executions"):
 
 
 def _describe_execution(key: ExecutionKey) -> RecordedSchema:
-    job, group, attempt, node = key
-    return RecordedSchema(job, execution_id(group, attempt, node))
+    job, run_id, attempt, node = key
+    return RecordedSchema(job, execution_id(run_id, attempt, node))
 
 
 # ---- /v1/ping/KEY: external runs report their start and end with simple requests, like the pings of Healthchecks.io.

@@ -56,7 +56,7 @@ class FileRoutes(ContextResource, tag="executions"):
         else:
             archives = [(execution.job, execution.archive)] if execution.archive else ()
         return [
-            RunFileSchema(job, execution_id(one.group, one.attempt, one.node), entry.name, entry.size, entry.sha256)
+            RunFileSchema(job, execution_id(one.run_id, one.attempt, one.node), entry.name, entry.size, entry.sha256)
             for job, one in archives
             for entry in await self._read_index(job, one)
         ]
@@ -77,7 +77,7 @@ class FileRoutes(ContextResource, tag="executions"):
         try:
             return await files.read_index(partial(read_archive, self._history, job, archive), archive.size)
         except FilesError as error:
-            self._context.check_not_moving(archive.group, job)
+            self._context.check_not_moving(archive.run_id, job)
             raise HttpError(410, f"can't read the files of {job}: {error}") from None
 
     async def _send(self, request: Request, job: str, archive: Archive, entry: FileEntry, start: int) -> StreamResponse:

@@ -125,7 +125,7 @@ def _to_tick(execution: Execution) -> TickSchema:
     seconds = None
     if execution.started is not None and execution.finished is not None:
         seconds = (execution.finished - execution.started) / 1e9
-    at = time_or_null(execution.started or execution.fire or execution.group)
+    at = time_or_null(execution.started or execution.fire or execution.run_id)
     return TickSchema(execution.id, execution.state, at, seconds)
 
 
@@ -136,7 +136,7 @@ def _to_columns(executions: list[Execution], *, more: bool) -> HistoryColumnsSch
         state=[e.state for e in executions],
         attempt=[e.attempt for e in executions],
         count=[e.count for e in executions],
-        fire=[_to_milliseconds(e.fire or e.group) for e in executions],
+        fire=[_to_milliseconds(e.fire or e.run_id) for e in executions],
         decided=[_to_milliseconds(e.decided) for e in executions],
         started=[_to_milliseconds(e.started) for e in executions],
         finished=[_to_milliseconds(e.finished) for e in executions],

@@ -75,7 +75,7 @@ class ImportRoutes(ContextResource, tag="executions"):
                 if unknown := find_unknown_fields(ExecutionSpec, item, _RESPONSE_FIELDS):
                     raise SpecError(unknown)
                 execution, chunk = parse_execution(item, job)
-                if execution.group > self._now():
+                if execution.run_id > self._now():
                     message = "is in the future: write the time when the run was due, in ns since 1970"
                     raise SpecError([("group", message)])
                 if execution.key in in_flight:

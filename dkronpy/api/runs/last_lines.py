@@ -6,9 +6,8 @@ from typing import Final
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.schemas import decode_output
 from dkronpy.api.base.visibility import Visibility
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_error_line
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.util.plain_text import visible_lines
 
 _LAST_LINE_TAIL_BYTES: Final = 2000

@@ -18,9 +18,8 @@ from dkronpy.api.base.schemas import describe_execution
 from dkronpy.api.base.streams import SseStream, encode_event
 from dkronpy.api.runs.executions import ExecutionId, require_execution
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.cut_output import format_gap
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
@@ -67,7 +66,7 @@ class OutputRoutes(ContextResource, tag="executions"):
         key = execution.key
         offset = start()
         if follow and request.method == "GET":
-            if offset is None or -offset > self._history.output_limit(key[0]):
+            if offset is None or -offset > self._history.output_limit(key.job):
                 offset = 0
             resumed = request.headers.get(_LAST_EVENT_ID.name, "")
             if resumed.isascii() and resumed.isdigit() and len(resumed) < 16:
@@ -102,7 +101,7 @@ class OutputRoutes(ContextResource, tag="executions"):
                     await response.write(format_gap(chunk.start - end))
                 end = chunk.start + len(chunk.data)
         except HistoryError as error:  # too late for another status: the client sees that the end is missing
-            log.warning("can't read the rest of an output: %s", error, extra={"job": key[0]})
+            log.warning("can't read the rest of an output: %s", error, extra={"job": key.job})
             if request.transport is not None:
                 request.transport.abort()
         return response
@@ -119,7 +118,7 @@ class OutputRoutes(ContextResource, tag="executions"):
             alive = True
             while alive:
                 execution = await self._executions.get(key)
-                if execution is None and find_new_name(self._mirror, key[0]):
+                if execution is None and find_new_name(self._mirror, key.job):
                     return  # Without an `end`, the client reconnects and is told the new name.
                 has_ended = execution is None or execution.state.is_final
                 before = offset

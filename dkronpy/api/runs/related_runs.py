@@ -31,8 +31,8 @@ _Runs = dict[int, StepRun]
 
 
 class RelatedRunReader(ContextUser):
-    async def read_run(self, name: str, group: int) -> Run | None:
-        executions = await self._executions.of_run(name, group)
+    async def read_run(self, name: str, run_id: int) -> Run | None:
+        executions = await self._executions.of_run(name, run_id)
         return Run(executions) if executions else None
 
     async def read_series(self, name: str, since: TimeNs, limit: int = MAX_SEARCHED_EXECUTIONS) -> RunSeries:
@@ -44,22 +44,22 @@ class RelatedRunReader(ContextUser):
         executions, are_all = await self._executions.newest(query, limit)
         runs = group_by_run(executions)
         if not are_all:  # The limit may have cut the oldest run in two.
-            runs[-1] = await self._executions.of_run(executions[-1].job, executions[-1].group) or runs[-1]
+            runs[-1] = await self._executions.of_run(executions[-1].job, executions[-1].run_id) or runs[-1]
         return runs, are_all
 
     # ---- A chain is read up to the runs that began it, and then down from those.
 
-    async def read_chain(self, name: str, group: int) -> ChainProgress | None:
+    async def read_chain(self, name: str, run_id: int) -> ChainProgress | None:
         """Return the chain of this run, or None if there is no such run. It has all steps, whoever may see them.
         Raises HistoryError or StoreError, because an outdated answer could say that the chain has ended."""
-        await self._catalog.requests.wait_for_run(name, group)
-        start = await self._read_step_run(name, group)
+        await self._catalog.requests.wait_for_run(name, run_id)
+        start = await self._read_step_run(name, run_id)
         if not (start.executions or start.is_trigger):
             return None
         ancestry: dict[str, StepRun] = {}
         await self._climb(start, ancestry)
         first_runs = [run for run in ancestry.values() if not run.origin.parents]
-        since = min(run.group for run in ancestry.values()) - MAX_CLOCK_SKEW_NS
+        since = min(run.run_id for run in ancestry.values()) - MAX_CLOCK_SKEW_NS
         finished = self._executions.finished_dependents.by_name()
         names = self._order_steps(ancestry, finished.values())
         chain = ChainProgress(first_runs, self._now())
@@ -69,18 +69,18 @@ class RelatedRunReader(ContextUser):
         await self._history.catch_up()
         for step in waiting:
             job = self._mirror.definitions.get(step) or finished.get(step) or Job(name=step)
-            runs = {run.group: run for run in (ancestry.get(step), start) if run is not None and run.job == step}
+            runs = {run.run_id: run for run in (ancestry.get(step), start) if run is not None and run.job == step}
             runs |= await self._search(chain, job, since, MAX_SEARCHED_EXECUTIONS // len(waiting))
-            runs |= {run.group: _with_earlier_attempts(run, runs.get(run.group)) for run in in_store[step]}
+            runs |= {run.run_id: _with_earlier_attempts(run, runs.get(run.run_id)) for run in in_store[step]}
             if step not in finished or any(map(chain.includes, runs.values())):
                 chain.add_step(job, runs.values(), waiting[step])
         return chain
 
-    async def _read_step_run(self, name: str, group: int) -> StepRun:
-        if (trigger := self._mirror.triggers.get((name, group))) is not None:
-            return StepRun(name, group, trigger.value.origin, is_trigger=True)
-        executions = await self._executions.of_run(name, group)
-        return StepRun.of(executions) if executions else StepRun(name, group)
+    async def _read_step_run(self, name: str, run_id: int) -> StepRun:
+        if (trigger := self._mirror.triggers.get((name, run_id))) is not None:
+            return StepRun(name, run_id, trigger.value.origin, is_trigger=True)
+        executions = await self._executions.of_run(name, run_id)
+        return StepRun.of(executions) if executions else StepRun(name, run_id)
 
     async def _climb(self, run: StepRun, ancestry: dict[str, StepRun]) -> None:
         """Add a run and its ancestors to `ancestry`. A join may have paired runs of different nights: then the parent
@@ -90,7 +90,7 @@ class RelatedRunReader(ContextUser):
         ancestry[run.job] = run
         for parent in sorted(run.origin.parents, key=lambda parent: -parent.at):
             if parent.job not in ancestry:
-                await self._climb(await self._read_step_run(parent.job, parent.group), ancestry)
+                await self._climb(await self._read_step_run(parent.job, parent.run_id), ancestry)
 
     def _order_steps(self, ancestry: Mapping[str, StepRun], finished: Iterable[Job]) -> list[str]:
         """Return these jobs and their descendants, each after its parents. The parents of then and of now may form a
@@ -118,9 +118,9 @@ class RelatedRunReader(ContextUser):
 
     def _copy_from_mirror(self, names: Collection[str]) -> dict[str, list[StepRun]]:
         runs: dict[str, list[StepRun]] = {name: [] for name in names}
-        for (name, group), trigger in self._mirror.immediate_triggers.items():
+        for (name, run_id), trigger in self._mirror.immediate_triggers.items():
             if name in runs:
-                runs[name].append(StepRun(name, group, trigger.origin, is_trigger=True))
+                runs[name].append(StepRun(name, run_id, trigger.origin, is_trigger=True))
         for (name, _), record in self._mirror.run_records.items():
             if name in runs:
                 runs[name].append(StepRun.of(record.value.unpack(), record.value.children))
@@ -133,7 +133,7 @@ class RelatedRunReader(ContextUser):
         for until in (None, *(max(ends) + delay for delay in _TRIGGER_DELAYS_NS if ends)):
             query = ExecutionQuery(job=job.name, since=since, until=until)
             newest, are_all = await self._read_newest_runs(query, limit)
-            runs = {run.group: run for run in map(StepRun.of, newest) if chain.includes(run)}
+            runs = {run.run_id: run for run in map(StepRun.of, newest) if chain.includes(run)}
             chain.is_truncated |= not are_all
             found |= runs
             if are_all if until is None else runs:

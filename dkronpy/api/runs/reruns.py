@@ -61,13 +61,13 @@ class RerunRoutes(ContextResource, tag="jobs"):
 
     async def _replay(self, request: Request, replayed: IdempotentRequest) -> Response:
         name = replayed.job
-        group = int(replayed.id)
-        if (trigger := self._mirror.triggers.get((name, group))) is not None:
-            return respond(request, self._describe(request, name, group, trigger.value.origin))
-        if (run := await self._reader.read_run(name, group)) is None or run.origin is None:
-            self._context.check_not_moving(group, name)
+        run_id = int(replayed.id)
+        if (trigger := self._mirror.triggers.get((name, run_id))) is not None:
+            return respond(request, self._describe(request, name, run_id, trigger.value.origin))
+        if (run := await self._reader.read_run(name, run_id)) is None or run.origin is None:
+            self._context.check_not_moving(run_id, name)
             raise result_gone("its run")
-        return respond(request, self._describe(request, name, group, run.origin))
+        return respond(request, self._describe(request, name, run_id, run.origin))
 
     @route("POST /v1/jobs/{job}/runs/{run}/rerun", Permission.RUN, errors=[409, 503, 507], replay=_replay)
     async def rerun(self, request: Request, name: JobName, id: RunInPath, spec: _RerunBody) -> RerunSchema:
@@ -92,8 +92,8 @@ class RerunRoutes(ContextResource, tag="jobs"):
                 raise HttpError(409, str(error), [(error.field, str(error))]) from None
             if spec.dry_run:
                 return self._describe(request, name, None, record.origin, warnings)
-            if (group := await self._catalog.requests.rerun(name, record, guard)) is not None:
-                return self._describe(request, name, group, record.origin, warnings)
+            if (run_id := await self._catalog.requests.rerun(name, record, guard)) is not None:
+                return self._describe(request, name, run_id, record.origin, warnings)
 
     async def _plan(
         self, request: Request, job: Job, id: str | None, spec: RerunSpec
@@ -118,7 +118,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
     async def _find_runs(self, request: Request, name: str, id: str | None) -> tuple[Run, Run]:
         """Return the run that the request means, and the run that did its work last, which may be the same."""
         # Triggers are read first, because they turn into runs meanwhile.
-        pending = {group: one.rerun_of for (job, group), one in self._mirror.immediate_triggers.items() if job == name}
+        pending = {
+            run_id: one.rerun_of for (job, run_id), one in self._mirror.immediate_triggers.items() if job == name
+        }
         named = None
         if id is not None:
             if (name, parse_run_id(id)) in self._mirror.triggers:
@@ -127,18 +129,18 @@ class RerunRoutes(ContextResource, tag="jobs"):
                 raise HttpError(404, f"{no_run(name, id)}: if it is no longer kept, a backfill can run its time again")
             if named.first.rerun_of and not named.may_have_run:
                 named = await self._reader.read_run(name, named.first.rerun_of) or named
-        series = await self._reader.read_series(name, named.group if named else 0)
+        series = await self._reader.read_series(name, named.run_id if named else 0)
         named = named or self._pick_failure(request, name, series)
         runs = [named, *series.repeats_of(named)]
-        originals = {run.first.rerun_of or run.group for run in runs}
-        waiting = [group for group, original in pending.items() if original in originals]
-        if unfinished := waiting or [run.group for run in runs if not run.is_complete]:
+        originals = {run.first.rerun_of or run.run_id for run in runs}
+        waiting = [run_id for run_id, original in pending.items() if original in originals]
+        if unfinished := waiting or [run.run_id for run in runs if not run.is_complete]:
             raise _still_running(unfinished[0])
         first = named.first
         if first.count > 1:
             raise RerunError("run", f"{first.count} runs in a row did not start: use {rerun_command(first)}")
         if first.scheduled_time > self._now() and not named.may_have_run:
-            raise RerunError("run", f"run {named.group} was planned for a time in the future: trigger it again")
+            raise RerunError("run", f"run {named.run_id} was planned for a time in the future: trigger it again")
         return named, series.latest_of(named)
 
     def _pick_failure(self, request: Request, name: str, series: RunSeries) -> Run:
@@ -147,14 +149,14 @@ class RerunRoutes(ContextResource, tag="jobs"):
 
         def is_failing(job: str, since: int = 0) -> bool:
             state = state_of(self._mirror, job)
-            return state.status in (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED) and state.status_group > since
+            return state.status in (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED) and state.status_run_id > since
 
         failure = series.newest_open_failure()
         jobs = self._mirror.jobs
         steps = find_steps(name, self._mirror.dependents)
         steps |= find_reachable(name, lambda job: jobs[job].value.parents if job in jobs else ())
         for step in sorted(filter(self._visibility_of(request).sees, steps)):
-            if is_failing(step, failure.group if failure else 0) and not is_failing(name):
+            if is_failing(step, failure.run_id if failure else 0) and not is_failing(name):
                 fix = f'use "dkron job rerun {step}", or name a run of {name}'
                 raise RerunError("run", f"the step that has failed is {step}, not {name}: {fix}")
         if failure is None and is_failing(name):  # A standby copies the job's status, but not its history.
@@ -167,7 +169,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
 
     async def _read_side_runs(self, run: Run, jobs: set[str]) -> list[Run]:
         """Return the runs of these jobs that are in the same chain as `run`, or that its steps were joined with."""
-        if not jobs or (chain := await self._reader.read_chain(run.job, run.group)) is None:
+        if not jobs or (chain := await self._reader.read_chain(run.job, run.run_id)) is None:
             return []
         steps = chain.steps.values()
         keys = {one.key for step in steps for one in step.runs}
@@ -175,7 +177,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
             parent for step in steps for one in (*step.runs, *step.earlier_runs) for parent in one.origin.parents
         )
         keys |= {parent.key for parent in parents if parent.job not in chain.steps}
-        return [found for job, group in keys if job in jobs and (found := await self._reader.read_run(job, group))]
+        return [found for job, run_id in keys if job in jobs and (found := await self._reader.read_run(job, run_id))]
 
     def _validate_env(
         self, request: Request, job: Job, run: Run, env: dict[str, str], spec: RerunSpec
@@ -204,12 +206,12 @@ class RerunRoutes(ContextResource, tag="jobs"):
             yield "scheduling is paused, so the steps after this one wait until it is resumed"
 
     def _describe(
-        self, request: Request, name: str, group: int | None, origin: TriggerOrigin, warnings: Iterable[str] = ()
+        self, request: Request, name: str, run_id: int | None, origin: TriggerOrigin, warnings: Iterable[str] = ()
     ) -> RerunSchema:
         assert origin.chain is not None, "a rerun always has the time that it works for"
         return RerunSchema(
             job_name=name,
-            run=None if group is None else describe_run(group),
+            run=None if run_id is None else describe_run(run_id),
             rerun_of=str(origin.rerun_of),
             scheduled_time=format_rfc3339(origin.chain.past_time),
             nodes=list(origin.nodes),
@@ -219,5 +221,5 @@ class RerunRoutes(ContextResource, tag="jobs"):
         )
 
 
-def _still_running(group: int) -> RerunError:
-    return RerunError("run", f"run {group} is already doing this work: wait until it has ended, or end it")
+def _still_running(run_id: int) -> RerunError:
+    return RerunError("run", f"run {run_id} is already doing this work: wait until it has ended, or end it")

@@ -25,7 +25,7 @@ from dkronpy.api.runs.executions import (
 )
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.util.time_slices import cooperatively
@@ -75,29 +75,29 @@ class RunRoutes(ContextResource, tag="executions"):
         """The state of a run, and its executions. A run is available from the moment it is triggered.
 
         An ephemeral job's run is still found for 10 minutes after the job was deleted, unless its name is reused."""
-        group = parse_run_id(id)
-        if not await allows_run(self._context, request, Permission.VIEW, name, group):
+        run_id = parse_run_id(id)
+        if not await allows_run(self._context, request, Permission.VIEW, name, run_id):
             raise no_job(name)
-        found = await self._find(name, group)
+        found = await self._find(name, run_id)
         if found is None:  # another server may just have stored it
-            await self._catalog.requests.wait_for_run(name, group)
-            found = await self._find(name, group)
-        self._context.check_not_moving(group, name)
+            await self._catalog.requests.wait_for_run(name, run_id)
+            found = await self._find(name, run_id)
+        self._context.check_not_moving(run_id, name)
         if found is None:
             self._context.require_job(name)
             raise no_run(name, id)
         tail = output_tail(limit(), len(found))
-        shown = await allows_run(self._context, request, Permission.OUTPUT, name, group)
+        shown = await allows_run(self._context, request, Permission.OUTPUT, name, run_id)
         executions = await describe_with_output(self._context, request, found, tail, last_line, shown=shown)
         run = Run(found) if found else None
         success = run is not None and run.succeeded
-        return RunResultSchema(name, group, str(group), _progress_of(run), success, executions)
+        return RunResultSchema(name, run_id, str(run_id), _progress_of(run), success, executions)
 
-    async def _find(self, name: str, group: int) -> Sequence[Execution] | None:
+    async def _find(self, name: str, run_id: int) -> Sequence[Execution] | None:
         """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
-        if (name, group) in self._mirror.triggers:
+        if (name, run_id) in self._mirror.triggers:
             return ()
-        return await self._executions.of_run(name, group) or None
+        return await self._executions.of_run(name, run_id) or None
 
 
 def _progress_of(run: Run | None) -> RunProgress:
@@ -158,14 +158,14 @@ class TriggerRoutes(ContextResource, tag="jobs"):
         200: The cancelled trigger.
         202: The leader has not cancelled it yet."""
         self._context.require_job(name)
-        group = parse_run_id(id)
-        trigger = self._mirror.triggers.get((name, group))
+        run_id = parse_run_id(id)
+        trigger = self._mirror.triggers.get((name, run_id))
         if trigger is None:
             raise HttpError(404, f"job {name!r} has no waiting trigger {id[:40]!r}")
-        body = _describe_trigger(name, group, trigger.value)
+        body = _describe_trigger(name, run_id, trigger.value)
         # A run that never got a node is recorded as attempt 0 without a node's name.
-        key = (name, group, 0, "")
-        await self._catalog.requests.cancel(name, group, by=author_of(request))
+        key = ExecutionKey(name, run_id, 0, "")
+        await self._catalog.requests.cancel(name, run_id, by=author_of(request))
         try:
             async with asyncio.timeout(CANCEL_TIMEOUT_SECONDS):
                 await self._mirror.wait_until_absent(self._mirror.keys.kill, key)
@@ -188,16 +188,16 @@ class TriggerRoutes(ContextResource, tag="jobs"):
         """Yield the triggers of these jobs. The mirror may change between two of them."""
         for name in names:
             if (job := self._mirror.definitions.get(name)) is not None:
-                for group, record in self._mirror.triggers_by_job.get(name, {}).copy().items():
+                for run_id, record in self._mirror.triggers_by_job.get(name, {}).copy().items():
                     if record.since >= job.created:  # An older trigger belongs to a deleted job of the same name.
-                        yield name, group, record
+                        yield name, run_id, record
 
 
-def _describe_trigger(name: str, group: int, record: TriggerRecord) -> TriggerSchema:
+def _describe_trigger(name: str, run_id: int, record: TriggerRecord) -> TriggerSchema:
     return TriggerSchema(
         job_name=name,
-        group=group,
-        run_id=str(group),
+        group=run_id,
+        run_id=str(run_id),
         at=time_or_null(record.at),
         trigger=record.kind,
         trigger_type=record.type or record.kind.value,

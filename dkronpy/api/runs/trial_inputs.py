@@ -52,8 +52,8 @@ class TrialInputs(ContextUser):
     async def _find_newest(self, parent: Parent) -> ParentRun | None:
         query = ExecutionQuery(job=parent.job, states=_STATES_BY_OUTCOME[parent.on])
         executions, _ = await self._executions.newest(query, _MAX_SEARCHED_EXECUTIONS)
-        for group in dict.fromkeys(execution.group for execution in executions):
-            run = await RelatedRunReader(self._context).read_run(parent.job, group)
+        for run_id in dict.fromkeys(execution.run_id for execution in executions):
+            run = await RelatedRunReader(self._context).read_run(parent.job, run_id)
             if run is not None and run.is_complete and parent.on.is_met(success=run.succeeded):
                 return as_parent_run(run, self._mirror.definitions.get(parent.job))
         return None

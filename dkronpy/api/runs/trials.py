@@ -66,9 +66,9 @@ class TrialRoutes(ContextResource, tag="jobs"):
         trigger = to_trigger(spec, job.parameters, now=self._now(), by=author_of(request), usable_secrets=usable)
         self._check_can_run(job)
         trigger = await TrialInputs(self._context).add_to(trigger, job, data.get("inputs_of"), visibility)
-        name, group = await self._catalog.trials.start(job, trigger, audited_values(job))
+        name, run_id = await self._catalog.trials.start(job, trigger, audited_values(job))
         warnings = [*find_warnings(job), *find_missing_inputs(job, trigger, visibility)]
-        trial = TrialSchema(name, group, str(group), [FieldErrorSchema(*each) for each in warnings])
+        trial = TrialSchema(name, run_id, str(run_id), [FieldErrorSchema(*each) for each in warnings])
         return respond(request, trial, status=201)
 
     def _check_can_run(self, job: Job) -> None:

@@ -3,11 +3,11 @@
 from argparse import BooleanOptionalAction, Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError
-from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import NotFound
+from dkronpy.console.context import CommandContext, CommandError
+from dkronpy.console.output import Column, Detail, Listing, format_pairs
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable
+from dkronpy.console.terminal import format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Role

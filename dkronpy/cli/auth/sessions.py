@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING, Final, cast
 
 from dkronpy.cli.auth.roles import describe_role
 from dkronpy.cli.auth.tokens import describe_revocation
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import Column, Detail, Listing
-from dkronpy.cli.base.parser import CommandParser
-from dkronpy.cli.base.terminal import format_moment, format_relative
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.output import Column, Detail, Listing
+from dkronpy.console.parser import CommandParser
+from dkronpy.console.terminal import format_moment, format_relative
 from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:

@@ -4,10 +4,10 @@ import shlex
 from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_repeatable, add_time
-from dkronpy.cli.base.terminal import TIME_FORMATS_HELP, format_relative, format_time
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser, add_repeatable, add_time
+from dkronpy.console.terminal import TIME_FORMATS_HELP, format_relative, format_time
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:

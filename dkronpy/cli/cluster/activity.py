@@ -7,11 +7,11 @@ from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing, OutputFormat, format_cell, sanitize, state_style
-from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.runs.logs import poll
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Listing, OutputFormat, format_cell, sanitize, state_style
+from dkronpy.console.parser import CommandParser, add_count, add_flag, add_time
+from dkronpy.console.terminal import format_time
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND

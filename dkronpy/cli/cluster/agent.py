@@ -5,9 +5,9 @@ import signal
 from argparse import Namespace
 from typing import Final
 
-from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser
+from dkronpy.console.agent_options import add_agent_command, load_config
+from dkronpy.console.context import CommandContext
+from dkronpy.console.parser import CommandParser
 
 _HELP_DETAILS: Final = """\
 Every option can also be set as an environment variable (DKRON_HTTP_ADDR for

@@ -9,8 +9,8 @@ from contextlib import closing
 from importlib import import_module
 from typing import Final
 
-from dkronpy.cli.base.context import CommandError
 from dkronpy.cluster.config import Backend, Settings
+from dkronpy.console.context import CommandError
 
 _LIBRARIES_BY_MODULE: Final = {"ctypes": "libffi"}
 """Modules that a Python lacks if it was built without the headers of these libraries."""

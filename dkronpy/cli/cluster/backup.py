@@ -10,10 +10,10 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.parser import CommandParser, add_flag
-from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.console.agent_options import add_agent_command, load_config
+from dkronpy.console.context import CommandContext, CommandError, UsageError
+from dkronpy.console.parser import CommandParser, add_flag
+from dkronpy.console.terminal import ProgressLine
 from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:

@@ -6,10 +6,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, as_usage_error
-from dkronpy.cli.base.output import Column, Detail, Listing, state_style
-from dkronpy.cli.base.parser import CommandParser, add_flag
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import (
     add_rpc_addr_option,
     can_connect_to,
@@ -27,6 +23,10 @@ from dkronpy.cli.cluster.members import (
 from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.cli.cluster.servers import warn_if_quorum_lost
 from dkronpy.client import DEFAULT_URL, Refused, Unavailable, Unreachable, Untrusted
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, as_usage_error
+from dkronpy.console.output import Column, Detail, Listing, state_style
+from dkronpy.console.parser import CommandParser, add_flag
+from dkronpy.console.terminal import format_time
 from dkronpy.features.alerts.commands.silences import describe_silences
 from dkronpy.util.plain_text import pluralize
 

@@ -5,9 +5,9 @@ from argparse import Namespace
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.agent_options import add_agent_command, load_config
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, parse_count
+from dkronpy.console.agent_options import add_agent_command, load_config
+from dkronpy.console.context import CommandContext, CommandError, UsageError
+from dkronpy.console.parser import CommandParser, add_count, add_flag, parse_count
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import Settings

@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
+from dkronpy.console.context import CommandContext, ExitCode, UsageError
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:

@@ -4,9 +4,9 @@ import sys
 from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser
+from dkronpy.console.context import CommandContext, CommandError
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser
 
 if TYPE_CHECKING:
     from dkronpy.client import KeyReport

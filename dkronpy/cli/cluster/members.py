@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import argument_type
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.node_impact import report_node_impact
 from dkronpy.client import DEFAULT_URL, Unreachable
+from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.console.parser import argument_type
+from dkronpy.console.terminal import format_time
 from dkronpy.util.net.hosts import join_host_port, split_host_port
 
 if TYPE_CHECKING:

@@ -4,10 +4,10 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import sanitize
-from dkronpy.cli.base.terminal import format_relative
 from dkronpy.client import ClientError, NotFound
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import sanitize
+from dkronpy.console.terminal import format_relative
 from dkronpy.core.values.units import format_approximate_duration
 
 if TYPE_CHECKING:

@@ -3,12 +3,12 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing, state_style
-from dkronpy.cli.base.parser import CommandParser, add_flag
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.cluster.members import describe_limits, describe_tags
 from dkronpy.cli.cluster.node_impact import describe_impact, report_node_impact
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Listing, state_style
+from dkronpy.console.parser import CommandParser, add_flag
+from dkronpy.console.terminal import format_time
 from dkronpy.features.alerts.commands.silences import add_silence_commands
 
 if TYPE_CHECKING:

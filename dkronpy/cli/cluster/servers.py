@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.agent_options import load_config
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import Column, Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.parser import CommandParser, add_flag
-from dkronpy.cli.base.terminal import format_relative, format_time
 from dkronpy.cli.cluster import joining
 from dkronpy.cli.cluster.members import remove_node
 from dkronpy.client import Refused
+from dkronpy.console.agent_options import load_config
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.output import Column, Listing, OutputFormat, sanitize, state_style
+from dkronpy.console.parser import CommandParser, add_flag
+from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import ClusterStore, StoreMember

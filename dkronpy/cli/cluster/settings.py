@@ -3,10 +3,10 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.files import refuse_unread_files
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_pairs, add_repeatable
+from dkronpy.console.context import CommandContext
+from dkronpy.console.files import refuse_unread_files
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser, add_pairs, add_repeatable
 
 if TYPE_CHECKING:
     from dkronpy.client import ClusterSettings

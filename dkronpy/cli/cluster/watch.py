@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Output, sanitize, state_style
-from dkronpy.cli.base.parser import CommandParser, add_flag
-from dkronpy.cli.base.terminal import format_elapsed, format_relative, measure_width, shorten_text
 from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.client import Unavailable, Unreachable
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Output, sanitize, state_style
+from dkronpy.console.parser import CommandParser, add_flag
+from dkronpy.console.terminal import format_elapsed, format_relative, measure_width, shorten_text
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:

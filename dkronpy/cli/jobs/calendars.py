@@ -3,12 +3,12 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.context import CommandContext, UsageError
-from dkronpy.cli.base.files import display_name, read_input_file
-from dkronpy.cli.base.output import Column, Detail, Listing
-from dkronpy.cli.base.parser import CommandParser, add_repeatable
-from dkronpy.cli.base.terminal import format_blackout
 from dkronpy.client import NotFound
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.files import display_name, read_input_file
+from dkronpy.console.output import Column, Detail, Listing
+from dkronpy.console.parser import CommandParser, add_repeatable
+from dkronpy.console.terminal import format_blackout
 from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:

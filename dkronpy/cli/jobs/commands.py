@@ -8,10 +8,6 @@ from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Final, cast
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
-from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_pairs, add_time
-from dkronpy.cli.base.terminal import format_relative, format_time
 from dkronpy.cli.jobs.details import (
     describe_job,
     describe_job_state,
@@ -22,6 +18,10 @@ from dkronpy.cli.jobs.details import (
 )
 from dkronpy.cli.jobs.schedules import build_fire_listing
 from dkronpy.client import ClientError, Conflict, NotFound, Refused
+from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.console.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
+from dkronpy.console.parser import CommandParser, add_count, add_flag, add_pairs, add_time
+from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import DeletedJob, Execution, Explanation, Job, NearbyFire
@@ -213,7 +213,7 @@ def show_job(context: CommandContext, arguments: Namespace) -> None:
 
 
 def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.base.unfinished_runs import note_deleted
+    from dkronpy.console.unfinished_runs import note_deleted
     from dkronpy.util.plain_text import join_names
 
     deleted: list[Job | DeletedJob] = []
@@ -293,7 +293,7 @@ def set_disabled(context: CommandContext, arguments: Namespace) -> None:
 
 
 def _note_consequences(context: CommandContext, job: Job) -> None:
-    from dkronpy.cli.base.unfinished_runs import note_disabled
+    from dkronpy.console.unfinished_runs import note_disabled
 
     note_set(context, job)
     if not job["disabled"]:
@@ -306,7 +306,7 @@ def _note_consequences(context: CommandContext, job: Job) -> None:
 
 
 def kill_job(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.base.unfinished_runs import list_unfinished
+    from dkronpy.console.unfinished_runs import list_unfinished
 
     name = arguments.name
     unfinished = list_unfinished(context, name)

@@ -7,16 +7,16 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.files import refuse_repeats, refuse_unread_files
-from dkronpy.cli.base.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
-from dkronpy.cli.base.terminal import format_relative
 from dkronpy.cli.jobs.apply.changes import print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.details import describe_placement
-from dkronpy.cli.jobs.scripts import find_local_file, read_script
 from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
+from dkronpy.console.context import CommandContext, CommandError, UsageError
+from dkronpy.console.files import refuse_repeats, refuse_unread_files
+from dkronpy.console.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
+from dkronpy.console.scripts import find_local_file, read_script
+from dkronpy.console.terminal import format_relative
 
 if TYPE_CHECKING:
     from dkronpy.client import Applied, Executor, Job

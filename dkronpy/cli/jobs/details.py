@@ -5,9 +5,9 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Detail, format_pairs, state_style
-from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_moment, format_seconds
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Detail, format_pairs, state_style
+from dkronpy.console.terminal import format_blackout, format_escalation, format_moment, format_seconds
 
 if TYPE_CHECKING:
     from dkronpy.client import GraphJob, Job, Placement, Silence

@@ -5,17 +5,17 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.files import refuse_repeats, refuse_unread_files
-from dkronpy.cli.base.parser import CommandParser, add_pairs
-from dkronpy.cli.base.terminal import format_time
-from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.apply.changes import format_diff, print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
-from dkronpy.cli.jobs.apply.files import get_editable_fields
 from dkronpy.cli.jobs.details import note_set
-from dkronpy.cli.jobs.scripts import embed_script, read_script
 from dkronpy.client import Conflict, Job, NotFound
+from dkronpy.console.context import CommandContext, CommandError, UsageError
+from dkronpy.console.files import refuse_repeats, refuse_unread_files
+from dkronpy.console.parser import CommandParser, add_pairs
+from dkronpy.console.scripts import embed_script, read_script
+from dkronpy.console.terminal import format_time
+from dkronpy.console.unfinished_runs import note_disabled_by_changes
+from dkronpy.features.documents.files import get_editable_fields
 
 if TYPE_CHECKING:
     from dkronpy.client import Applied
@@ -65,8 +65,8 @@ def rename_job(context: CommandContext, arguments: Namespace) -> None:
 
 
 def edit_job(context: CommandContext, arguments: Namespace) -> None:
-    from dkronpy.cli.base.editor import EditedFile
-    from dkronpy.cli.base.yaml_output import to_yaml
+    from dkronpy.console.editor import EditedFile
+    from dkronpy.console.yaml_output import to_yaml
 
     job, etag = context.client.read_job(arguments.name)
     name = job["name"]  # the argument may be the former name of an imported job
@@ -190,7 +190,7 @@ def _write_job(context: CommandContext, job: dict[str, Any], etag: str) -> Appli
 def _merge_text(before: Job, text: str, current: Job) -> tuple[str, list[str]]:
     """Return the user's YAML text with the changes from `before` to `current`, and the fields that both have changed.
     These keep the user's value."""
-    from dkronpy.cli.base.yaml_output import to_yaml
+    from dkronpy.console.yaml_output import to_yaml
 
     clashes: list[str] = []
 

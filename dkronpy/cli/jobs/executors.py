@@ -3,9 +3,9 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Detail, Listing
-from dkronpy.cli.base.parser import CommandParser
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Detail, Listing
+from dkronpy.console.parser import CommandParser
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:

@@ -4,10 +4,10 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.jobs.details import describe_idle_state
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Listing, OutputFormat, sanitize, state_style
+from dkronpy.console.parser import CommandParser
 
 if TYPE_CHECKING:
     from dkronpy.client import GraphJob

@@ -3,10 +3,10 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser
 from dkronpy.client import NotFound
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser
 from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:

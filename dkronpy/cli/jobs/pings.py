@@ -2,8 +2,8 @@
 
 from argparse import Namespace
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.console.context import CommandContext
+from dkronpy.console.parser import CommandParser, add_flag
 
 
 def add_commands_to(group: CommandParser) -> None:

@@ -5,10 +5,10 @@ from argparse import Namespace
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, UsageError
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_count
-from dkronpy.cli.base.terminal import format_relative
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser, add_count
+from dkronpy.console.terminal import format_relative
 
 if TYPE_CHECKING:
     from dkronpy.client import Fire

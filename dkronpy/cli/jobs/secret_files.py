@@ -6,9 +6,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError
-from dkronpy.cli.base.files import display_name, read_input_file, refuse_unread_files
 from dkronpy.client import ClientError, Conflict, Refused
+from dkronpy.console.context import CommandContext, CommandError, UsageError
+from dkronpy.console.files import display_name, read_input_file, refuse_unread_files
 
 if TYPE_CHECKING:
     from dkronpy.core.model.names import UniqueNameGenerator

@@ -3,11 +3,11 @@
 import sys
 from argparse import Namespace
 
-from dkronpy.cli.base.context import CommandContext, UsageError
-from dkronpy.cli.base.files import read_input_file
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser
-from dkronpy.cli.base.terminal import format_time
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.files import read_input_file
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser
+from dkronpy.console.terminal import format_time
 
 _HELP_DETAILS = """\
 The value is read from standard input, or from a prompt in a terminal. One

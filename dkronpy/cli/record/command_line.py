@@ -2,12 +2,8 @@
 
 from collections.abc import Sequence
 
-TLS_FILE_VARIABLES = {
-    "--ca-file": "DKRON_API_CA_FILE",
-    "--cert-file": "DKRON_API_CERT_FILE",
-    "--key-file": "DKRON_API_KEY_FILE",
-}
-"""The options for TLS with the server, with their environment variables."""
+from dkronpy.console.tls_options import TLS_FILE_VARIABLES
+
 VALUE_OPTIONS = ("--api", *TLS_FILE_VARIABLES, "--schedule", "--timezone", "--grace")
 _JOB_NAME_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789_-")
 _MAX_JOB_NAME_CHARS = 64

@@ -2,9 +2,9 @@
 
 import argparse
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser
 from dkronpy.cli.record.command_line import VALUE_OPTIONS, RecordArguments
+from dkronpy.console.context import CommandContext
+from dkronpy.console.parser import CommandParser
 
 
 def add_commands(commands: CommandParser) -> None:

@@ -10,7 +10,8 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 
-from dkronpy.cli.record.command_line import TLS_FILE_VARIABLES, RecordArguments
+from dkronpy.cli.record.command_line import RecordArguments
+from dkronpy.console.tls_options import TLS_FILE_VARIABLES
 from dkronpy.core.values.units import DurationNs
 from dkronpy.runner.system.libc import spawn_in_session
 

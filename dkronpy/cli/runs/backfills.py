@@ -3,10 +3,10 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing, OutputFormat, state_style
-from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time, parse_time
-from dkronpy.cli.base.terminal import format_relative, format_time, is_date
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Listing, OutputFormat, state_style
+from dkronpy.console.parser import CommandParser, add_count, add_flag, add_time, parse_time
+from dkronpy.console.terminal import format_relative, format_time, is_date
 from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:

@@ -5,12 +5,12 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.context import CommandContext, ExitCode
-from dkronpy.cli.base.output import Column, Listing, state_style
-from dkronpy.cli.base.terminal import format_elapsed
 from dkronpy.cli.runs.executions import describe_cause
 from dkronpy.cli.runs.logs import InterleavedPrinter, filter_started, poll
 from dkronpy.client import NotFound, Refused
+from dkronpy.console.context import CommandContext, ExitCode
+from dkronpy.console.output import Column, Listing, state_style
+from dkronpy.console.terminal import format_elapsed
 
 if TYPE_CHECKING:
     from dkronpy.client import Chain, ChainStep

@@ -9,11 +9,11 @@ from heapq import merge
 from itertools import islice, product
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.output import Column, Detail, Listing, format_cell, format_pairs, state_style
-from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_pairs, add_repeatable, add_time
-from dkronpy.cli.base.terminal import format_elapsed, format_seconds, format_time
 from dkronpy.cli.runs import files, logs, stats
+from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.console.output import Column, Detail, Listing, format_cell, format_pairs, state_style
+from dkronpy.console.parser import CommandParser, add_count, add_flag, add_pairs, add_repeatable, add_time
+from dkronpy.console.terminal import format_elapsed, format_seconds, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution

@@ -4,9 +4,9 @@ from argparse import Namespace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, CommandError
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.console.context import CommandContext, CommandError
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
     from dkronpy.client import RunFile

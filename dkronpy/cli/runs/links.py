@@ -3,11 +3,11 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.files import refuse_unread_files
-from dkronpy.cli.base.output import Column, Listing, format_pairs
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
-from dkronpy.cli.base.terminal import format_relative, format_time
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.files import refuse_unread_files
+from dkronpy.console.output import Column, Listing, format_pairs
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs
+from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Link

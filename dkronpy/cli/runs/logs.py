@@ -8,10 +8,10 @@ from argparse import ArgumentTypeError, Namespace
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.parser import CommandParser
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.client.transport import Waiting
+from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.console.parser import CommandParser
 from dkronpy.core.model.runs.cut_output import format_gap
 
 if TYPE_CHECKING:

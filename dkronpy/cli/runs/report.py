@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, UsageError
-from dkronpy.cli.base.parser import CommandParser, add_count, add_flag, add_time
-from dkronpy.cli.base.terminal import ProgressLine
 from dkronpy.client import Job, NotFound, Refused
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.parser import CommandParser, add_count, add_flag, add_time
+from dkronpy.console.terminal import ProgressLine
 from dkronpy.core.values.times import format_rfc3339
 
 if TYPE_CHECKING:

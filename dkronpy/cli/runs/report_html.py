@@ -6,13 +6,13 @@ from html import escape
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from dkronpy.cli.base.output import format_cell
-from dkronpy.cli.base.terminal import format_seconds, format_time
 from dkronpy.cli.jobs.details import describe_idle_state, describe_script
 from dkronpy.cli.runs.executions import describe_cause, format_past_time, name_trigger
 from dkronpy.cli.runs.logs import ENDED_STATES
 from dkronpy.cli.runs.stats import compute_stats, measure_seconds
 from dkronpy.client import Day, Execution, Job
+from dkronpy.console.output import format_cell
+from dkronpy.console.terminal import format_seconds, format_time
 from dkronpy.core.model import job as model
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
 from dkronpy.core.values.passwords import PASSWORD_HINT_PATTERN, contains_password

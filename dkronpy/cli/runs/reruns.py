@@ -3,11 +3,11 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.files import refuse_unread_files
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.cli.runs.triggers import add_start_options, await_run, request_once
+from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.console.files import refuse_unread_files
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable
+from dkronpy.console.terminal import format_time
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:

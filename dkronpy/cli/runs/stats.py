@@ -7,11 +7,11 @@ from datetime import datetime
 from math import ceil
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_count, add_time
-from dkronpy.cli.base.terminal import format_seconds
 from dkronpy.cli.runs.logs import ENDED_STATES
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser, add_count, add_time
+from dkronpy.console.terminal import format_seconds
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution

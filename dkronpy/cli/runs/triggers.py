@@ -7,15 +7,15 @@ from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.files import refuse_unread_files
-from dkronpy.cli.base.output import Column, Listing, format_pairs
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, parse_count, parse_time
-from dkronpy.cli.base.terminal import format_relative, format_time
 from dkronpy.cli.runs.chains import await_chain
 from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
 from dkronpy.client import NotFound, Unavailable, Unreachable
+from dkronpy.console.context import CommandContext, ExitCode, UsageError
+from dkronpy.console.files import refuse_unread_files
+from dkronpy.console.output import Column, Listing, format_pairs
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs, parse_count, parse_time
+from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution

@@ -2,10 +2,10 @@
 
 from argparse import Namespace
 
-from dkronpy.cli.base.agent_options import add_agent_command
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
 from dkronpy.cli.service.plan import DROP_INS
+from dkronpy.console.agent_options import add_agent_command
+from dkronpy.console.context import CommandContext
+from dkronpy.console.parser import CommandParser, add_flag, add_repeatable
 
 
 def add_commands(commands: CommandParser) -> None:

@@ -13,7 +13,6 @@ from typing import Final
 
 from cryptography.x509 import SubjectAlternativeName
 
-from dkronpy.cli.base.context import CLIENT_FILE_NAME, LocalServer, UsageError
 from dkronpy.cli.service.plan import SERVER_UNIT, MachineState, WriteFile
 from dkronpy.cluster.config import HostPort, Settings, SettingsError, load, sources
 from dkronpy.cluster.config.addresses import reachable_ip
@@ -22,6 +21,7 @@ from dkronpy.cluster.config.settings import GOSSIP_SETTINGS, SETTING_KEYS
 from dkronpy.cluster.config.tokens import find_write_token
 from dkronpy.cluster.rpc.certificates import load_rpc_tls
 from dkronpy.cluster.rpc.join_token import JoinToken, redeem_join_token
+from dkronpy.console.context import CLIENT_FILE_NAME, LocalServer, UsageError
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.util.files.text import read_text
 from dkronpy.util.tls.pem import PemFile

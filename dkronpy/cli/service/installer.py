@@ -11,15 +11,6 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy import __version__
-from dkronpy.cli.base.agent_options import explain_invalid_settings
-from dkronpy.cli.base.context import (
-    CLIENT_FILE_NAME,
-    CommandContext,
-    CommandError,
-    ExitCode,
-    UsageError,
-    read_client_file,
-)
 from dkronpy.cli.cluster.joining import service_line
 from dkronpy.cli.service import plan
 from dkronpy.cli.service.configuration import ServiceConfiguration
@@ -31,6 +22,15 @@ from dkronpy.cluster.node.local_status import read_local_nodes
 from dkronpy.cluster.replication.data_directory import ReplicationError
 from dkronpy.cluster.replication.etcd.process import find_program
 from dkronpy.cluster.rpc.join_token import JoinError, JoinToken
+from dkronpy.console.agent_options import explain_invalid_settings
+from dkronpy.console.context import (
+    CLIENT_FILE_NAME,
+    CommandContext,
+    CommandError,
+    ExitCode,
+    UsageError,
+    read_client_file,
+)
 from dkronpy.util.tls.port import BadCertificateError
 
 _WAIT_SECONDS: Final = 120.0

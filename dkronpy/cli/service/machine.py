@@ -11,8 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from dkronpy.cli.base.context import CLIENT_FILE_NAME, CommandError
 from dkronpy.cli.service.plan import AGENT_UNIT, JOB_USER, JOB_USER_VARIABLE, SERVER_UNIT, MachineState, ServiceLayout
+from dkronpy.console.context import CLIENT_FILE_NAME, CommandError
 
 
 def run_program(*words: str | Path, **options: Any) -> str:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cli.base.context import CLIENT_FILE_NAME
+from dkronpy.console.context import CLIENT_FILE_NAME
 
 SERVER_UNIT: Final = "dkron-server.service"
 AGENT_UNIT: Final = "dkron-agent.service"

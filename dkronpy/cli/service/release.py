@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Final
 
 import dkronpy
-from dkronpy.cli.base.context import CommandError
 from dkronpy.cli.service.machine import run_program
 from dkronpy.cli.service.plan import PROGRAMS, ServiceLayout
+from dkronpy.console.context import CommandError
 from dkronpy.util.plain_text import join_names
 
 _PACKAGE: Final = Path(dkronpy.__file__).parent

@@ -102,7 +102,8 @@ class OutboundSession:
 
 @dataclass(eq=False, repr=False)
 class AgentHub:
-    """Lives as long as the leader's `_sessions`. `_peers` returns the members that gossip knows."""
+    """Accepts the connections of agents that dial out, for one term of the leader. `_peers` returns the members that
+    gossip knows, whose names such an agent may not take."""
 
     _catalog: Catalog
     _settings: Callable[[], Settings]

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.limits import MAX_ANNOUNCED_BYTES
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory, ToLeader
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory, ToLeader
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.files import MAX_PART_BYTES
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.core.options.executors import known_executors
@@ -66,11 +66,11 @@ def _require(is_valid: bool) -> None:
 
 
 def _check(node: str, key: ExecutionKey, *numbers: int | None) -> None:
-    job, group, attempt, owner = key
+    job, run_id, attempt, owner = key
     if owner != node:
         raise ForbiddenMessageError("reported on another node's run")
     _require(0 < len(job) <= _MAX_JOB_CHARS and job.isprintable() and 0 <= attempt <= _MAX_SMALL_NUMBER)
-    _require(all(number is None or 0 <= number < _MAX_NUMBER for number in (group, *numbers)))
+    _require(all(number is None or 0 <= number < _MAX_NUMBER for number in (run_id, *numbers)))
 
 
 def _cut(text: str) -> str:

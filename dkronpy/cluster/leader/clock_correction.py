@@ -133,7 +133,7 @@ class ClockCorrection:
             self._early_fire_count += corrected.early_count
             if corrected.state != state:
                 await self._commit([], [Put(resources.keys.state(name), encode(corrected.state))])
-            run_by_key = {resources.keys.run(name, group): run for group, run in corrected.runs.items()}
+            run_by_key = {resources.keys.run(name, run_id): run for run_id, run in corrected.runs.items()}
             changes = [Delete(key) if run is None else Put(key, encode(run.record)) for key, run in run_by_key.items()]
             for batch in contract.split_into_commits(changes):
                 await self._commit([], batch)
@@ -162,9 +162,9 @@ class ClockCorrection:
         """Return the job's runs in the store."""
         by_group: dict[int, list[Execution]] = {}
         for execution in self._resources.mirror.executions.get(name, {}).values():
-            by_group.setdefault(execution.value.group, []).append(execution.value)
+            by_group.setdefault(execution.value.run_id, []).append(execution.value)
         records = self._resources.mirror.run_records
-        return [Run(executions, records[name, group].value.children) for group, executions in by_group.items()]
+        return [Run(executions, records[name, run_id].value.children) for run_id, executions in by_group.items()]
 
     async def _read_history(self, name: str, since: TimeNs) -> list[Execution]:
         """Return the job's records in the history since this time, and older ones that reach beyond it."""

@@ -1,7 +1,7 @@
-"""Commits the leader's steps, its batches of scheduling decisions, and retries until each outcome is known.
+"""Commits the leader's batches of scheduling decisions, and retries until each outcome is known.
 
 Each commit is conditional on two records. The epoch changes when another server leads, and the cursor changes with
-every step. So a deposed leader can't write, and a retry can't write a step twice."""
+every batch. So a deposed leader can't write, and a retry can't write a batch twice."""
 
 import asyncio
 from collections.abc import Callable
@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Epoch, RunRecord
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.store import contract
@@ -21,7 +21,7 @@ MAX_RETRY_SECONDS = 2.0
 
 
 class Committer:
-    """Commits the steps of one leader. `observe_duration` gets the seconds that each commit took."""
+    """Commits the batches of one leader. `observe_duration` gets the seconds that each commit took."""
 
     def __init__(
         self,
@@ -42,13 +42,13 @@ class Committer:
 
     @property
     def max_changes(self) -> int:
-        """The most records that a step can change. The limit drops when the store moves from SQLite to etcd."""
+        """The most records that a batch can change. The limit drops when the store moves from SQLite to etcd."""
         return self._store.max_parts - 3  # two guards and the cursor
 
-    async def commit(self, step: Step) -> None:
-        """Write the step, waiting while the store is unavailable or full. Raises LeadershipLostError, also if the step
-        no longer fits because `max_changes` has dropped."""
-        operations = step_to_operations(step, self._keys)
+    async def commit(self, batch: Batch) -> None:
+        """Write the batch, waiting while the store is unavailable or full. Raises LeadershipLostError, also if the
+        batch no longer fits because `max_changes` has dropped."""
+        operations = batch_to_operations(batch, self._keys)
         guards = [Guard(self._keys.epoch(), self._epoch.revision), Guard(self._keys.cursor(), self.revision)]
         backoff = Backoff(FIRST_RETRY_SECONDS, MAX_RETRY_SECONDS)
         planned_for = self.max_changes
@@ -59,7 +59,7 @@ class Committer:
                 self.revision = await self._store.commit(guards, operations)
                 break
             except contract.StoreConflictError:
-                if await self._was_written(step):
+                if await self._was_written(batch):
                     break
             except contract.CommitTooLargeError as error:
                 if self.max_changes < planned_for:
@@ -71,10 +71,10 @@ class Committer:
         self.error = None
         self._observe_duration(clock() - start)
 
-    async def _was_written(self, step: Step) -> bool:
-        """After a conflict, return whether an earlier attempt is known to have written this step. Raises
+    async def _was_written(self, batch: Batch) -> bool:
+        """After a conflict, return whether an earlier attempt is known to have written this batch. Raises
         LeadershipLostError if another server leads."""
-        assert step.cursor is not None, "every step changes the cursor's commit number"
+        assert batch.cursor is not None, "every batch changes the cursor's commit number"
         try:
             epoch = await self._store.get(self._keys.epoch())
             cursor = await self._store.get(self._keys.cursor())
@@ -82,29 +82,29 @@ class Committer:
             return False
         if epoch is None or self._keys.epoch.decode(epoch.value) != self._epoch.value:
             raise LeadershipLostError(f"epoch {self._epoch.value.epoch} has ended")
-        if cursor is None or self._keys.cursor.decode(cursor.value).commit != step.cursor.commit:
+        if cursor is None or self._keys.cursor.decode(cursor.value).commit != batch.cursor.commit:
             raise LeadershipLostError("another server has moved the cursor")
         self.revision = cursor.revision
         return True
 
 
-def step_to_operations(step: Step, keys: Keys) -> list[Operation]:
-    """Return a step as operations on the store, and note its runs and states in `just_written` of their kinds."""
+def batch_to_operations(batch: Batch, keys: Keys) -> list[Operation]:
+    """Return a batch as operations on the store, and note its runs and states in `just_written` of their kinds."""
     operations: list[Operation] = []
 
     def change(key: str, value: object | None) -> None:
         operations.append(Delete(key) if value is None else Put(key, encode(value)))
 
     runs: dict[bytes | str, RunRecord] = {}
-    for (job, group), record in step.runs.items():
+    for (job, run_id), record in batch.runs.items():
         if record is None:
-            operations.append(Delete(keys.run(job, group)))
+            operations.append(Delete(keys.run(job, run_id)))
         else:
-            operations.append(put := Put(keys.run(job, group), encode(record)))
+            operations.append(put := Put(keys.run(job, run_id), encode(record)))
             runs[put.value] = record
     states: dict[bytes | str, JobState] = {}
-    encoded_states = step.encoded_states()
-    for name, state in step.states.items():
+    encoded_states = batch.encoded_states()
+    for name, state in batch.states.items():
         if state is None:
             operations.append(Delete(keys.state(name)))
         else:
@@ -112,11 +112,11 @@ def step_to_operations(step: Step, keys: Keys) -> list[Operation]:
             states[put.value] = state
     keys.run.just_written = runs
     keys.state.just_written = states
-    for (name, group), trigger in step.triggers.items():
-        change(keys.trigger(name, group), trigger)
-    operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.handled_requests)
-    for (kind, id), other in step.records.items():
+    for (name, run_id), trigger in batch.triggers.items():
+        change(keys.trigger(name, run_id), trigger)
+    operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in batch.handled_requests)
+    for (kind, id), other in batch.records.items():
         change(keys.kinds[kind].key(id), other)
-    if step.cursor is not None:
-        operations.append(CursorMove(keys.cursor(), encode(step.cursor)))
+    if batch.cursor is not None:
+        operations.append(CursorMove(keys.cursor(), encode(batch.cursor)))
     return operations

@@ -6,7 +6,8 @@ the result even if the node dies in between."""
 import asyncio
 from collections.abc import Callable
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import ExecutionKey
 
 MAX_OUTPUT_STALL_SECONDS = 3.0
 """How long a result waits for each part. The history may hang, or an earlier leader may have stored the last part."""

@@ -9,8 +9,8 @@ from itertools import islice
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory, KillExecution
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory, KillExecution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.core.planner.results.executions import MAX_ERROR_CHARS, adds_to_result, find_never_started, with_result
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.output_feed import OutputFeed
@@ -107,11 +107,11 @@ class HistoryWriter:
     async def flush_jobs(self, until: Mapping[str, TimeNs]) -> None:
         """Wait until the queued results and output of these jobs' runs are written, up to each job's time."""
         items = (execution or chunk for execution, chunk, _ in self._queue)
-        if any(item is not None and item.group <= until.get(item.job, -1) for item in items):
+        if any(item is not None and item.run_id <= until.get(item.job, -1) for item in items):
             position = self._written_items + len(self._queue)
             while self._written_items < position:
                 await self._wait_for_batch()
-        while any(report.key[1] <= until.get(report.key[0], -1) for report in self._late_reports):
+        while any(report.key.run_id <= until.get(report.key.job, -1) for report in self._late_reports):
             await self._wait_for_batch()
 
     async def _wait_for_batch(self) -> None:
@@ -195,14 +195,14 @@ class HistoryWriter:
         for execution in executions:
             if execution.makes_up_for and execution.state.is_final:
                 # This run has made up for a missed one, whose record (attempt 0, no node) is now deleted.
-                missed = execution.job, execution.makes_up_for, 0, ""
+                missed = ExecutionKey(execution.job, execution.makes_up_for, 0, "")
                 await self._history.rewrite(execution.job, {missed: None})
         # Items only leave the queue now, so that a failed write is repeated.
         for _ in range(taken):
             self._queue.popleft()
         self._written_items += taken
         self._batch_written.set()
-        output = [((c.job, c.group, c.attempt, c.node), c.offset + len(c.data)) for c in chunks]
+        output = [(c.key, c.offset + len(c.data)) for c in chunks]
         self._on_stored(StoredBatch(executions, reported, output))
         for key, _ in output:
             self._feed.notify(key)
@@ -220,7 +220,7 @@ class HistoryWriter:
     async def _read_existing_runs(self, keys: Collection[ExecutionKey]) -> dict[ExecutionKey, Execution | None]:
         """Return the records of the executions that were not deleted. None means that a rename has yet to move it."""
         await self._history.catch_up()
-        renamed = {key for key in keys if self._is_being_renamed(key[0])}  # A rename may end during the reads.
+        renamed = {key for key in keys if self._is_being_renamed(key.job)}  # A rename may end during the reads.
         records = await asyncio.gather(*(self._history.get(*key) for key in keys))
         return {key: record for key, record in zip(keys, records, strict=True) if record is not None or key in renamed}
 

@@ -1,6 +1,6 @@
-"""Runs the leader's main loop: plan a step, commit it to the store, and only then act on it.
+"""Runs the leader's main loop: plan a batch of decisions, commit it to the store, and only then act on it.
 
-A step is a batch of scheduling decisions. The mirror is the server's in-memory copy of the store."""
+The mirror is the server's in-memory copy of the store."""
 
 import asyncio
 import logging
@@ -11,30 +11,30 @@ import msgspec
 
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
+from dkronpy.cluster.leader.batch_size import BASE_CHANGES, next_batch_size
 from dkronpy.cluster.leader.commit import Committer
 from dkronpy.cluster.leader.connections import ExecutorSync
 from dkronpy.cluster.leader.file_requests import FileRequests
 from dkronpy.cluster.leader.history_writer import HistoryWriter, StoredBatch
 from dkronpy.cluster.leader.maintenance import DeletionQueue
-from dkronpy.cluster.leader.renames import Renamer, plan_last_step
+from dkronpy.cluster.leader.renames import Renamer, plan_last_batch
 from dkronpy.cluster.leader.resources import LeaderResources, TermContext
 from dkronpy.cluster.leader.sessions import NodeSession, NodeSessions
 from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
-from dkronpy.cluster.leader.step_size import BASE_CHANGES, next_step_size
 from dkronpy.cluster.metrics.busy_time import thread_busy_time
 from dkronpy.cluster.metrics.gauges import LeaderView
-from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
+from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
-from dkronpy.core.model.runs.execution import OutputChunk
+from dkronpy.core.model.runs.execution import ExecutionKey, OutputChunk
+from dkronpy.core.planner.batch import Batch, PendingDispatch
 from dkronpy.core.planner.missing_nodes import awaits_its_node
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.results.executions import OUT_OF_CONTACT_ERROR
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.planner.state.state_table import DigestPosition
-from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.runner.spool import LARGE_SPOOL_BYTES, SEGMENT_BYTES
@@ -47,10 +47,10 @@ log = logging.getLogger(__name__)
 MAX_SLEEP_SECONDS = 0.5
 """The leader wakes this often even if the next fire is far off, because the clock may have been set."""
 EDIT_BATCH_DELAY_SECONDS = 0.05
-"""Seconds between two steps that start nothing, while edits keep arriving."""
-STEP_INTERVAL_PER_RUN_SECONDS = 0.002
-MAX_STEP_INTERVAL_SECONDS = 0.04
-"""The longest pause after a step that leaves no work undone. It pays, because a commit costs as much as five runs."""
+"""Seconds between two batches that start nothing, while edits keep arriving."""
+BATCH_INTERVAL_PER_RUN_SECONDS = 0.002
+MAX_BATCH_INTERVAL_SECONDS = 0.04
+"""The longest pause after a batch that leaves no work undone. It pays, because a commit costs as much as five runs."""
 MAX_SESSION_WAIT_SECONDS = 0.2
 """How long a new leader waits for sessions with all nodes before it decides anything."""
 CHECK_INTERVAL_SECONDS = 1.0
@@ -123,7 +123,7 @@ class Leader:
         self._on_compiled()  # A calendar may have changed during the load.
         self._jump_detector = jumps
         self._last_decision_at = asyncio.get_running_loop().time()
-        self._step_size = BASE_CHANGES
+        self._batch_size = BASE_CHANGES
         self._stopping = False
         self.clock_set = False
         """Whether `run` has returned because the clock jumped."""
@@ -144,7 +144,7 @@ class Leader:
         return faults
 
     def stop(self) -> None:
-        """Make `run` return as soon as the current step is committed and acted on."""
+        """Make `run` return as soon as the current batch is committed and acted on."""
         self._stopping = True
         self._wake.set()
 
@@ -183,7 +183,7 @@ class Leader:
             resources.mirror.compiler.listeners.remove(self._on_compiled)
             self.sessions.close()
 
-    # ---- steps
+    # ---- batches
 
     async def _lead(self) -> None:
         scheduler = self._scheduler
@@ -204,8 +204,8 @@ class Leader:
                 await wait_for_mirror(resources, self._committer.revision)
                 self.clock_set = clock_set
                 return
-            if resources.mirror.renames_in(RenameStage.REQUESTED) and (last_step := plan_last_step(scheduler)):
-                await self._committer.commit(last_step)
+            if resources.mirror.renames_in(RenameStage.REQUESTED) and (last_batch := plan_last_batch(scheduler)):
+                await self._committer.commit(last_batch)
                 await wait_for_mirror(resources, self._committer.revision)
                 return
             if (wait := self._until_next_fire(self.sessions.seconds_left_for_starts())) > 0:
@@ -220,30 +220,30 @@ class Leader:
                 self._history.add_inventory(node, inventory, now)
             scheduler.load.waiting_outputs = self.sessions.check_output_backlogs()
             scheduler.load.observe(self._history.backlog, thread_busy_time())
-            step = self._plan(now)
+            batch = self._plan(now)
             if scheduler.load.held_by:  # Holding fires back is a decision too, which the alarm `behind` reports.
                 self._last_decision_at = clock()
-            if step is None:
+            if batch is None:
                 wake_at = scheduler.wake_at(now)
                 wait = MAX_SLEEP_SECONDS if wake_at is None else max(wake_at - resources.now(), 0) / 1e9
                 await wait_for_event(self._wake, min(wait, MAX_SLEEP_SECONDS))
                 continue
-            next_step_at = clock() + self._step_interval(now)
-            await self._committer.commit(step)
-            self._apply_step(step, sessions)
-            wait = next_step_at - clock()
-            if scheduler.inbox.edits and not (step.dispatches or scheduler.backlogs):
+            next_batch_at = clock() + self._batch_interval(now)
+            await self._committer.commit(batch)
+            self._apply_batch(batch, sessions)
+            wait = next_batch_at - clock()
+            if scheduler.inbox.edits and not (batch.dispatches or scheduler.backlogs):
                 wait = self._until_next_fire(EDIT_BATCH_DELAY_SECONDS)
-            elif not step.decided:  # Otherwise fires wait too, because one-time jobs may be due every millisecond.
+            elif not batch.decided:  # Otherwise fires wait too, because one-time jobs may be due every millisecond.
                 wait = self._until_next_fire(wait)
             if wait > 0:
                 await asyncio.sleep(wait)
 
-    def _plan(self, now: TimeNs) -> Step | None:
+    def _plan(self, now: TimeNs) -> Batch | None:
         begun = time.perf_counter()  # The event loop's clock may stand still until its next iteration.
-        step = plan(self._scheduler, now, min(self._step_size, self._committer.max_changes))
-        self._step_size = next_step_size(0 if step is None else step.changes, time.perf_counter() - begun)
-        return step
+        batch = plan(self._scheduler, now, min(self._batch_size, self._committer.max_changes))
+        self._batch_size = next_batch_size(0 if batch is None else batch.changes, time.perf_counter() - begun)
+        return batch
 
     def _with_larger_spool(self, dispatch: PendingDispatch) -> PendingDispatch:
         """Make the node buffer more output, or slow the job down, if the history keeps more than usual for this job.
@@ -254,25 +254,25 @@ class Leader:
         larger = msgspec.structs.replace(dispatch.dispatch, processed=True, keeps_output=limit > LARGE_SPOOL_BYTES)
         return PendingDispatch(larger, dispatch.spool)
 
-    def _apply_step(self, step: Step, sessions: Mapping[str, NodeSession]) -> None:
-        """Carry out a committed step that was planned with these sessions."""
-        if step.decided:
+    def _apply_batch(self, batch: Batch, sessions: Mapping[str, NodeSession]) -> None:
+        """Carry out a committed batch that was planned with these sessions."""
+        if batch.decided:
             self._last_decision_at = asyncio.get_running_loop().time()
-        dispatches = [self._with_larger_spool(each) for each in step.dispatches if self._files.admit(each.dispatch)]
+        dispatches = [self._with_larger_spool(each) for each in batch.dispatches if self._files.admit(each.dispatch)]
         self.sessions.send_dispatches(dispatches, sessions)
-        self.sessions.send_kills(step.kills)
-        for execution, report in (*step.results, *step.repeated_results):
+        self.sessions.send_kills(batch.kills)
+        for execution, report in (*batch.results, *batch.repeated_results):
             self._history.add_result(execution, report)
-        for report in step.late_reports:
+        for report in batch.late_reports:
             self._history.add_late_report(report)
-        self._delete_ephemeral_jobs(step.finished_ephemeral_jobs)
-        for name, until in step.purge:
+        self._delete_ephemeral_jobs(batch.finished_ephemeral_jobs)
+        for name, until in batch.purge:
             self._deletions.purge_job(name, until)
         for task in self._tasks:
-            task.on_commit(step)
-        self._statistics.on_commit(step.states)
-        self._resources.metrics.record_step(step)
-        self._resources.failure_log.add(execution for execution, _ in step.results)
+            task.on_commit(batch)
+        self._statistics.on_commit(batch.states)
+        self._resources.metrics.record_batch(batch)
+        self._resources.failure_log.add(execution for execution, _ in batch.results)
 
     def _delete_ephemeral_jobs(self, names: Sequence[str]) -> None:
         """Delete the jobs as the scheduler knows them. In the mirror, a name may already belong to a new job."""
@@ -290,13 +290,13 @@ class Leader:
 
     def _may_be_deleted(self, key: ExecutionKey) -> bool:
         """Return whether an execution has left the store, and its job is gone or its output has had to wait."""
-        if self._resources.catalog.enrolments.find(key[3]):  # An agent that dials out may have made it up.
+        if self._resources.catalog.enrolments.find(key.node):  # An agent that dials out may have made it up.
             return self._scheduler.runs.execution(key) is None
-        if key[:2] in self._scheduler.runs:
+        if key.run_key in self._scheduler.runs:
             return False
-        name, group, _, node = key
+        name, run_id, _, node = key
         job = self._scheduler.known_job(name)
-        return job is None or group < job.created or self.sessions.is_output_delayed(node)
+        return job is None or run_id < job.created or self.sessions.is_output_delayed(node)
 
     def _on_folded(self, name: str, folded: DigestPosition) -> None:
         """Record which durations the history's statistics include, so that they can be dropped from the job's state."""
@@ -357,10 +357,12 @@ class Leader:
             log.warning("the clock was set %s by %.1f s", "forward" if jump > 0 else "back", abs(jump) / 1e9)
         return bool(jump) or self._scheduler.has_future_edits(now)
 
-    def _step_interval(self, now: TimeNs) -> float:
-        """Return the seconds from the step that was just planned to the next, in which events can gather to share a
+    def _batch_interval(self, now: TimeNs) -> float:
+        """Return the seconds from the batch that was just planned to the next, in which events can gather to share a
         commit. The more runs are in flight, the sooner further results will come."""
-        interval = min(self._scheduler.runs.in_flight_count * STEP_INTERVAL_PER_RUN_SECONDS, MAX_STEP_INTERVAL_SECONDS)
+        interval = min(
+            self._scheduler.runs.in_flight_count * BATCH_INTERVAL_PER_RUN_SECONDS, MAX_BATCH_INTERVAL_SECONDS
+        )
         has_leftovers = (wake_at := self._scheduler.wake_at(now)) is not None and wake_at <= now
         return 0.0 if has_leftovers else interval
 
@@ -392,7 +394,7 @@ class Leader:
         self._check_for_missed_edits()
 
     def _check_for_missed_edits(self) -> None:
-        """Raise LeadershipLostError if the mirror has missed edits. The next leader loads them, unless a step has
+        """Raise LeadershipLostError if the mirror has missed edits. The next leader loads them, unless a batch has
         adopted a later edit of the same job."""
         if self._resources.mirror.reload_count != self._mirror_reloads:
             raise LeadershipLostError(WATCH_GAP_MESSAGE)

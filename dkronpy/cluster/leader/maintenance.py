@@ -18,7 +18,7 @@ from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.leader.trash import TrashKeeper
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.retention import JobRetention, retention_overrides
-from dkronpy.core.planner.step import Inbox
+from dkronpy.core.planner.batch import Inbox
 from dkronpy.core.values.units import HOUR, UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned

@@ -21,10 +21,10 @@ from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.chains.graph import find_steps
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.rename import Rename, RenameStage
-from dkronpy.core.planner.step import Step
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import Versioned
@@ -51,14 +51,14 @@ _RETRY_SECONDS: Final = 0.2
 _Commit = tuple[list[Guard], list[Operation]]
 
 
-def plan_last_step(scheduler: SchedulerState) -> Step | None:
-    """Return the step that prepares the cursor for a rename, or None if more fires have to be decided first. Fires of
+def plan_last_batch(scheduler: SchedulerState) -> Batch | None:
+    """Return the batch that prepares the cursor for a rename, or None if more fires have to be decided first. Fires of
     the same time are ordered by name, so a new name could otherwise fall on the other side of the cursor."""
     cursor = scheduler.cursor
     head = scheduler.timeline.peek()
     if scheduler.backlogs or cursor.sweeps or (head is not None and head[0] <= cursor.time):
         return None
-    return Step(cursor=replace(cursor, time=cursor.time + 1, job="", commit=cursor.commit + 1))
+    return Batch(cursor=replace(cursor, time=cursor.time + 1, job="", commit=cursor.commit + 1))
 
 
 class Renamer:
@@ -106,8 +106,8 @@ class Renamer:
         is_free = [Guard(keys.job(rename.new), 0), Guard(keys.state(rename.new), 0)]
         # The triggers that a deleted job has left for a later time would count as this job's.
         leftovers = mirror.triggers_by_job.get(rename.new, ())
-        await self._commit([(is_free, [Delete(keys.trigger(rename.new, group))]) for group in leftovers])
-        sent = [group for _, group, attempt, _ in mirror.executions.get(rename.old, ()) if attempt]
+        await self._commit([(is_free, [Delete(keys.trigger(rename.new, run_id))]) for run_id in leftovers])
+        sent = [run_id for _, run_id, attempt, _ in mirror.executions.get(rename.old, ()) if attempt]
         at = max([self._resources.now(), *sent, *(earlier.at + 1 for earlier in mirror.past_renames)])
         guards, operations = self._update(id, replace(rename, stage=RenameStage.RECORDS, at=at))
         guards += [guard_unchanged(keys.job(rename.old), job), *is_free]
@@ -157,7 +157,7 @@ class Renamer:
                 await self._history.catch_up()
                 statistics = await self._history.get_statistics([rename.old])
                 await self._history.write_statistics([replace(one, job=rename.new) for one in statistics.values()])
-                in_flight = [(rename.old, *key[1:]) for key in self._mirror.executions.get(rename.new, ())]
+                in_flight = [key.with_job(rename.old) for key in self._mirror.executions.get(rename.new, ())]
                 await self._history.move(in_flight, rename.new)
                 await self._move_executions(rename, frozenset({ExecutionState.LOST}))
                 del self._unprepared[id]

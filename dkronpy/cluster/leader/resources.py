@@ -14,8 +14,8 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.preparation import PreparedTimeline
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.storage.catalog.catalog import Catalog
@@ -50,8 +50,8 @@ class TermTask:
     def on_store_change(self, changes: Sequence[RecordChange]) -> None:
         """Handle records that have changed in the store."""
 
-    def on_commit(self, step: Step) -> None:
-        """Handle a step, a batch of scheduling decisions, after its commit."""
+    def on_commit(self, batch: Batch) -> None:
+        """Handle a batch of scheduling decisions after its commit."""
 
     def on_execution_start(self, message: ExecutionStarted) -> None:
         """Handle a node's report that it has started an execution."""

@@ -19,12 +19,13 @@ from dkronpy.cluster.rpc.channel import ClockOffset, KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.member import PROTOCOL_LEVEL, Member
-from dkronpy.core.model.nodes.messages import Attach, Dispatch, ExecutionEnded, ExecutionKey, Inventory, ToLeader
+from dkronpy.core.model.nodes.messages import Attach, Dispatch, ExecutionEnded, Inventory, ToLeader
 from dkronpy.core.model.records import Epoch
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.options import hidden_options
 from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.planner.batch import Inbox, PendingDispatch
 from dkronpy.core.planner.state.rename import Rename, follow_renames
-from dkronpy.core.planner.step import Inbox, PendingDispatch
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 from dkronpy.storage.catalog.writers.secrets import UnusableRecordError
@@ -213,7 +214,7 @@ class NodeSessions:
         self.executors_by_node.pop(node, None)
         self._lease_requests.pop(node, None)
         self.node_requests.on_session_end(node)
-        for key in [key for key in self._unconfirmed if key[3] == node]:
+        for key in [key for key in self._unconfirmed if key.node == node]:
             del self._unconfirmed[key]
 
     def close(self) -> None:
@@ -302,7 +303,7 @@ class NodeSessions:
             message = replace(message, ended=self._with_current_names(message.ended))
         if (key := getattr(message, "key", None)) is None:
             return message
-        return replace(message, key=(follow_renames(self._renames, key[0], key[1]), *key[1:]))
+        return replace(message, key=key.with_job(follow_renames(self._renames, key.job, key.run_id)))
 
     def _deliver_result(self, result: ExecutionEnded) -> None:
         self._inbox.ended.append(result)
@@ -313,7 +314,9 @@ class NodeSessions:
 
     def _key_on_node(self, key: ExecutionKey) -> ExecutionKey:
         """Return the key with the name that the job had when the run began, by which nodes know the run."""
-        return (follow_renames(self._renames, key[0], key[1], backwards=True), *key[1:]) if self._renames else key
+        if not self._renames:
+            return key
+        return key.with_job(follow_renames(self._renames, key.job, key.run_id, backwards=True))
 
     def _grant_lease(self, session: NodeSession) -> None:
         """Give the node the start lease that it has asked for, if this leader may."""
@@ -369,18 +372,18 @@ class NodeSessions:
 
     def send_kills(self, kills: Sequence[messages.KillExecution]) -> None:
         for kill in kills:
-            if (session := self._open.get(kill.key[3])) is not None:
+            if (session := self._open.get(kill.key.node)) is not None:
                 session.send(messages.KillExecution(self._key_on_node(kill.key), kill.force))
 
     def acknowledge(self, stored: StoredBatch, limit: Callable[[str, int], int]) -> None:
         """Tell the nodes what the history holds. `limit` returns `OutputStored.limit` for a job and an offset."""
         for key, offset in stored.output:
-            if (session := self._open.get(key[3])) is not None:
+            if (session := self._open.get(key.node)) is not None:
                 self._results[session.node].on_output_stored(key, offset)
-                session.send(messages.OutputStored(self._key_on_node(key), offset, limit(key[0], offset)))
+                session.send(messages.OutputStored(self._key_on_node(key), offset, limit(key.job, offset)))
         by_node: dict[str, list[ExecutionKey]] = {}
         for key in stored.reported:
-            by_node.setdefault(key[3], []).append(self._key_on_node(key))
+            by_node.setdefault(key.node, []).append(self._key_on_node(key))
         for node, keys in by_node.items():
             if (session := self._open.get(node)) is not None:
                 session.send(messages.ResultsStored(tuple(keys)))

@@ -14,7 +14,7 @@ from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import parse_execution_id
+from dkronpy.core.model.runs.execution import ExecutionKey, parse_execution_id
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.state.state_table import StateTable
@@ -88,7 +88,7 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
         case "triggers" if new is not None and not (fires_suspended and new.is_planned):
             inbox.triggers.append((name, int(change.key), new))
         case "kills" if new is not None:
-            inbox.kills.append(((name, *parse_execution_id(change.key)), new.by))
+            inbox.kills.append((ExecutionKey(name, *parse_execution_id(change.key)), new.by))
         case "hostreports" if new is not None:
             inbox.reports.append((name, change.key, new))
         case "imported" if new is not None:
@@ -199,7 +199,7 @@ def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs)
         node_limits=mirror.node_limits,
         roster={name: record.value for name, record in mirror.table(mirror.keys.roster).items()},
         reports_sent=frozenset(run.executions[index].key for run in run_records for index in run.reports_sent),
-        group_limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},
+        group_limits={name: run_id.value.max for name, run_id in mirror.concurrency_groups.items()},
     )
 
 

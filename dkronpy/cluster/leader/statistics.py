@@ -60,7 +60,7 @@ class StatisticsWriter:
     """Folds observations into the history. `on_folded` learns which observations later commits may drop.
 
     `states` has the scheduler's current job states. They are all committed when this object is made, but later they
-    also have the changes of the step that is being committed."""
+    also have the changes of the batch that is being committed."""
 
     def __init__(
         self,

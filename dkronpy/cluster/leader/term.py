@@ -57,7 +57,7 @@ class LeaderTerm:
         return [self._correction.fault] if self._correction.fault else []
 
     def stop(self) -> None:
-        """Make `run` return as soon as the current step is committed and acted on."""
+        """Make `run` return as soon as the current batch is committed and acted on."""
         self._stopping = True
         if self.leader is not None:
             self.leader.stop()

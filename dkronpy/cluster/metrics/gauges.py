@@ -54,10 +54,10 @@ class CheckResults(Collector):
         if key not in self._results and len(self._results) >= MAX_CHECKS:
             self._drop_old()
         previous = self._results.get(key)
-        should_keep = len(self._results) < MAX_CHECKS if previous is None else previous.run <= execution.group
+        should_keep = len(self._results) < MAX_CHECKS if previous is None else previous.run <= execution.run_id
         if should_keep:
             ended = (execution.finished or 0) / 1e9
-            self._results[key] = _Check(execution.group, execution.check.code, ended, parse_performance_data(output))
+            self._results[key] = _Check(execution.run_id, execution.check.code, ended, parse_performance_data(output))
 
     def _drop_old(self) -> None:
         """Drop the results of deleted jobs, of shadow jobs, and of nodes that a job's newest run did not use."""
@@ -68,7 +68,7 @@ class CheckResults(Collector):
             if scheduler is not None
             and job in scheduler.jobs
             and not scheduler.jobs[job].shadow
-            and check.run >= scheduler.state(job).status_group
+            and check.run >= scheduler.state(job).status_run_id
         }
 
     def collect(self) -> Iterable[Metric]:

@@ -13,7 +13,7 @@ from dkronpy.cluster.metrics.job_metrics import DEFAULT_QUANTILES, JobMetricsRen
 from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.model.runs.trial import is_trial
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 
 LATENESS_BUCKETS_SECONDS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 300, 3600)
 DURATION_BUCKETS_SECONDS = (0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600, 14400, 86400)
@@ -90,20 +90,20 @@ class Metrics:
         """Count a notification that was `sent` or `given_up`."""
         self._notifications.labels(outcome).inc()
 
-    def record_step(self, step: Step) -> None:
+    def record_batch(self, batch: Batch) -> None:
         """Count the scheduling decisions and the finished executions of a commit by the leader."""
         counts = collections.Counter[tuple[str, str]]()  # Looking up the labels for each fire would be slow.
-        for execution in step.decided:
+        for execution in batch.decided:
             if execution.reason != Reason.SHADOW and not is_trial(execution.job):
                 outcome = execution.state.value if execution.state.is_final else "run"
                 counts[outcome, execution.reason] += execution.count
         for labels, count in counts.items():
             self.fires.labels(*labels).inc(count)
         # Repeated results update the checks too, because an earlier leader may have received the original.
-        for execution, report in (*step.results, *step.repeated_results):
+        for execution, report in (*batch.results, *batch.repeated_results):
             if execution.check and not is_trial(execution.job):
                 self.checks.add(execution, report.tail if report is not None and not report.tail_start else b"")
-        for execution, report in step.results:
+        for execution, report in batch.results:
             if is_trial(execution.job):
                 continue
             if execution.state.may_have_run:

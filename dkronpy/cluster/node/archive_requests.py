@@ -80,7 +80,7 @@ class ArchiveRequests:
             if response.is_final:
                 raise FilesError(response.error)
             if response.error:
-                log.info("files have to wait: %s", response.error, extra={"job": request.key[0]})
+                log.info("files have to wait: %s", response.error, extra={"job": request.key.job})
                 await asyncio.sleep(backoff.next_delay())
                 continue
             size = len(request.data) + request.size

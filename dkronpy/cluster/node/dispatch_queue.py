@@ -15,9 +15,9 @@ from dkronpy.cluster.node.execution_report import ExecutionReport
 from dkronpy.cluster.node.limits import check_limits, limit_parent_variables, needs_inspection
 from dkronpy.cluster.node.reporter import ExecutionReporter
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded, ExecutionKey
+from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded
 from dkronpy.core.model.runs.common_cause import find_common_cause
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.files import FilesError
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.http import HttpConfig
@@ -135,7 +135,7 @@ class DispatchQueue:
     ) -> None:
         """Report to the leader that an execution did not start. For `refused` and `unable`, see `ExecutionEnded`."""
         self._reporter.executions.pop(key, None)
-        log.error("a run did not start: %s", reason, extra={"job": key[0]})
+        log.error("a run did not start: %s", reason, extra={"job": key.job})
         output = format_note(reason)
         digest = hashlib.sha256(output).hexdigest()
         ended = ExecutionEnded(key, state, None, self._now(), None, reason, len(output), digest, tail=output)

@@ -4,7 +4,8 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStatus
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStatus
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.values.units import TimeNs
 
 

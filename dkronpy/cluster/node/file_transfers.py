@@ -18,9 +18,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.cluster.node.archive_requests import ArchiveRequests
-from dkronpy.core.model.nodes.messages import ArchiveRequest, Dispatch, ExecutionEnded, ExecutionKey
+from dkronpy.core.model.nodes.messages import ArchiveRequest, Dispatch, ExecutionEnded
 from dkronpy.core.model.runs import files
-from dkronpy.core.model.runs.execution import Archive, ExecutionState
+from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.files import FileEntry, FilesError
 from dkronpy.runner.archives import archive_path, inbox_path
 from dkronpy.runner.spool import spool_name

@@ -26,6 +26,7 @@ from dkronpy.cluster.node.runner_client import RunnerClient
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Attach, ToLeader, ToNode
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.units import TimeNs
 from dkronpy.runner.crash_report import read_cause
@@ -80,7 +81,7 @@ class Node:
         self._archives = ArchiveRequests(self._send)
         self._files = FileTransfers(spool_dir, self._archives, self._reporter.on_event)
         self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir, self._files.download)
-        self._kills: list[tuple[float, messages.ExecutionKey, bool]] = []
+        self._kills: list[tuple[float, ExecutionKey, bool]] = []
         """The start time, key and `force` of each kill that has just arrived."""
         self._runner_lost = asyncio.Event()
         self._runner_error = ""

@@ -2,8 +2,8 @@
 
 from collections import OrderedDict, deque
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 
 
 class OutputQueue:

@@ -12,8 +12,9 @@ from dkronpy.cluster.node.execution_report import ExecutionReport, without_tail
 from dkronpy.cluster.node.output_queue import OutputQueue
 from dkronpy.cluster.node.runner_client import RunnerClient
 from dkronpy.core.model.nodes import messages
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, ToLeader
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ToLeader
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.runner.spool import LARGE_SPOOL_BYTES
 
 OUTPUT_PART_BYTES = 256_000

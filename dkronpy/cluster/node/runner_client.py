@@ -10,7 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted, OutputGrew
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
 from dkronpy.runner.crash_report import describe_exit, read_cause, record_cause
 from dkronpy.runner.invocation import strip_own_settings

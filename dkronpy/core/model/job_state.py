@@ -97,7 +97,7 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     last_bad: ExecutionSummary | None = None
     """The execution that failed last."""
     status: JobStatus = JobStatus.UNTRIGGERED
-    status_group: int = 0
+    status_run_id: int = msgspec.field(default=0, name="status_group")
     """The run that `status` describes. An older run that ends later does not replace it."""
     status_time: TimeNs = 0
     """The `chain_time` of that run, or 0 for a fire. A rerun for an earlier time does not replace the status. A run

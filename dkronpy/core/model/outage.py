@@ -156,8 +156,8 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     since: TimeNs
     """When the first of the failures ended, or was due to start."""
     due: TimeNs
-    group: int = 0
-    """The id (`Execution.group`) of the first run that failed."""
+    run_id: int = msgspec.field(default=0, name="group")
+    """The id (`Execution.run_id`) of the first run that failed."""
     last: int = 0
     """The id of the last run that failed."""
     count: int = 1

@@ -1,7 +1,7 @@
 """Decides which jobs the leader runs, when and where. It does no I/O and reads no clock. Start with `plan.py`.
 
-A fire is decided once its outcome is committed. A step is a set of decisions of limited size that the leader commits at
-once. A run's `group` is its id within the job, derived from its time.
+A fire is decided once its outcome is committed. A batch is a set of decisions of limited size that the leader commits
+at once. A run's `run_id` is its id within the job, derived from its time.
 
     definitions/  adopts edits of jobs, and purges deleted ones
     timing/       says when jobs are due

@@ -1,6 +1,6 @@
 """The hooks through which features take part in planning: alerts observe it, a standby holds it, traces name its runs.
 
-These base classes do nothing. The planner calls them while it fills a step (one commit), so what they write is
+These base classes do nothing. The planner calls them while it fills a batch (one commit), so what they write is
 committed together with its cause, or not at all. Like the planner, they do no I/O and read no clock."""
 
 from collections.abc import Collection
@@ -10,8 +10,8 @@ import msgspec
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 
@@ -34,7 +34,7 @@ class PlanObserver:
         """Handle the leader's switch to a new definition. `job` is None if the job was deleted."""
         return state
 
-    def on_started_late(self, state: JobState, job: Job, fire: TimeNs, group: int) -> JobState:
+    def on_started_late(self, state: JobState, job: Job, fire: TimeNs, run_id: int) -> JobState:
         """Handle a scheduled run that starts later than the job's `grace` allows."""
         return state
 
@@ -63,8 +63,8 @@ class PlanObserver:
         """Handle the end of a run. `last` is None if its last execution was withdrawn before it started."""
         return state
 
-    def plan(self, step: Step, now: TimeNs) -> None:
-        """Do the observer's own work while the step has room."""
+    def plan(self, batch: Batch, now: TimeNs) -> None:
+        """Do the observer's own work while the batch has room."""
 
     def wake_at(self, now: TimeNs) -> TimeNs | None:
         """Return when `plan` has something to do, or None if only an event can change that."""
@@ -89,8 +89,8 @@ class SchedulingHold:
     backfills: Collection[str] = ()
     """The jobs whose backfills must wait in any case, because they still have runs on the other cluster."""
 
-    def plan(self, step: Step, now: TimeNs) -> None:
-        """Add the results of runs that have ended on the other cluster, while the step has room."""
+    def plan(self, batch: Batch, now: TimeNs) -> None:
+        """Add the results of runs that have ended on the other cluster, while the batch has room."""
 
-    def finish(self, step: Step) -> None:
+    def finish(self, batch: Batch) -> None:
         """Amend the step after all decisions."""

@@ -19,11 +19,11 @@ def take_inputs(scheduler: SchedulerState, now: TimeNs) -> None:
     while inbox.edits:
         scheduler.add_edit(*inbox.edits.popleft())
     while inbox.triggers:
-        name, group, record = inbox.triggers.popleft()
-        if (name, group) in scheduler.triggers.own:
-            scheduler.triggers.own.discard((name, group))
+        name, run_id, record = inbox.triggers.popleft()
+        if (name, run_id) in scheduler.triggers.own:
+            scheduler.triggers.own.discard((name, run_id))
         else:
-            scheduler.add_trigger(name, group, record)
+            scheduler.add_trigger(name, run_id, record)
     while inbox.reports:
         scheduler.reports.add(*inbox.reports.popleft())
     while inbox.kills:
@@ -64,5 +64,5 @@ def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Invent
         else:
             scheduler.inbox.resend[key] = None
     scheduler.kills.unhandled.extend(
-        key for key in scheduler.kills if key[3] == node and key not in scheduler.kills.unhandled
+        key for key in scheduler.kills if key.node == node and key not in scheduler.kills.unhandled
     )

@@ -126,8 +126,8 @@ def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picke
 
 def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
     """Return the job's oldest queued run, except for runs that wait for nodes which the others don't need."""
-    for group in scheduler.queue.by_job.get(job.name, ()):
-        run = scheduler.runs.placeholder(job.name, group)
+    for run_id in scheduler.queue.by_job.get(job.name, ()):
+        run = scheduler.runs.placeholder(job.name, run_id)
         awaits_own_nodes = run.not_before and required_nodes(scheduler, job, run)
         if not awaits_own_nodes or find_nodes(scheduler, job, run)[1] is None:
             return run

@@ -9,9 +9,8 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobStatus
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import RunRecord
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, NodeResult, Reason
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionKey, ExecutionState, NodeResult, Reason
 from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.values.units import TimeNs
 
@@ -27,11 +26,11 @@ _encode: Final = msgspec.json.Encoder().encode
 
 
 class Run:
-    """The executions of one run. `group` identifies the run within its job."""
+    """The executions of one run. `run_id` identifies the run within its job."""
 
     __slots__ = (
-        "_size", "archived", "concurrency_group", "dependents", "env", "executions", "external", "first", "group",
-        "job", "origin", "reports_sent",
+        "_size", "archived", "concurrency_group", "dependents", "env", "executions", "external", "first", "job",
+        "origin", "reports_sent", "run_id",
     )  # fmt: skip
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
@@ -39,7 +38,7 @@ class Run:
         self.first = first = next(iter(self.executions.values()))
         """The first execution, for the fields that all executions of a run share."""
         self.job = first.job
-        self.group = first.group
+        self.run_id = first.run_id
         self.env = first.env
         self.origin = first.origin
         self._size = len(_encode((first.env, first.origin))) + sum(map(_size, self.executions.values()))
@@ -77,7 +76,7 @@ class Run:
         """Whether the record has no room for another execution."""
         if len(self.executions) < MAX_EXECUTIONS_PER_RUN and self._size <= MAX_DETAILED_RECORD_BYTES:
             return False
-        return len(self.executions) >= max_executions_for(self.first, [key[3] for key in self.executions])
+        return len(self.executions) >= max_executions_for(self.first, [key.node for key in self.executions])
 
     @property
     def placeholder(self) -> Execution | None:
@@ -118,7 +117,7 @@ class Run:
 
     @property
     def decided_at(self) -> TimeNs:
-        """When the leader created the run. For a cancelled trigger, that is before the time in `group`."""
+        """When the leader created the run. For a cancelled trigger, that is before the time in `run_id`."""
         return self.first.decided
 
     @property
@@ -134,12 +133,14 @@ class Run:
     @property
     def nodes(self) -> set[str]:
         """The nodes that have or had the run."""
-        return {key[3] for key in self.used_keys} | {each.retry_of for each in self.executions.values()} - {""}
+        return {key.node for key in self.used_keys} | {each.retry_of for each in self.executions.values()} - {""}
 
     @property
     def used_keys(self) -> set[ExecutionKey]:
         """The keys of the run's executions, including the dispatches that nodes have declined."""
-        declined = {(*key[:3], each.node) for key, execution in self.executions.items() for each in execution.declined}
+        declined = {
+            key._replace(node=each.node) for key, execution in self.executions.items() for each in execution.declined
+        }
         return declined.union(self.executions)
 
     def put(self, execution: Execution) -> None:
@@ -170,9 +171,9 @@ class Run:
         """Remove executions that the history holds and that a later attempt has replaced, oldest first."""
         moved = any(execution.retry_of for execution in self.executions.values())
         replaced = self.archived - {execution.key for execution in self.last_attempts()}
-        for key in sorted(replaced, key=lambda key: key[2]):
-            job, group, attempt, node = key
-            if attempt > 1 and (moved or (job, group, attempt - 1, node) in self.executions):
+        for key in sorted(replaced, key=lambda key: key.attempt):
+            job, run_id, attempt, node = key
+            if attempt > 1 and (moved or ExecutionKey(job, run_id, attempt - 1, node) in self.executions):
                 continue  # Keep the key, so that a retry from another node can't use it again.
             self.remove(key)
 

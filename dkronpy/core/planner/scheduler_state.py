@@ -1,8 +1,8 @@
 """The scheduler state: the leader's in-memory view of all jobs, nodes and runs, from which `plan.py` plans.
 
 A server loads the state from the store when it becomes the leader. Planning changes it at once, so it is ahead of the
-store by exactly one step (one commit). That commit is repeated until it succeeds or the server no longer leads. Runs
-are keyed by (job, group), where the group is the run's id within the job."""
+store by exactly one batch (one commit). That commit is repeated until it succeeds or the server no longer leads. Runs
+are keyed by (job, run_id), where the group is the run's id within the job."""
 
 import functools
 import heapq
@@ -21,6 +21,7 @@ from dkronpy.core.planner.admission.control import AdmissionControl, Verdict
 from dkronpy.core.planner.admission.fair_queue import FairQueue, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.planner.admission.shares import destination_of
+from dkronpy.core.planner.batch import Inbox
 from dkronpy.core.planner.hooks import PlanObserver, RunTracing, SchedulingHold
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.nodes import PlannerNodes
@@ -35,7 +36,6 @@ from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.core.planner.state.trigger_table import TriggerTable
-from dkronpy.core.planner.step import Inbox
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.preparation import PreparedTimeline
 from dkronpy.core.values.units import SECOND, TimeNs
@@ -101,8 +101,8 @@ class SchedulerState(JobDefinitions):
         self.digest_positions: dict[str, DigestPosition] = {}
         """How many run durations of each job the history's digests include, as far as this leader knows."""
         self.purges = PurgeTable()
-        self.last_step_at = now
-        self.last_step_was_full = False
+        self.last_batch_at = now
+        self.last_batch_was_full = False
         self.loading = self._load(snapshot, prepared or PreparedTimeline(), now)
         """Each iteration loads a run or a few jobs, so that the caller can let other tasks run in between."""
         if not load_incrementally:
@@ -119,7 +119,7 @@ class SchedulerState(JobDefinitions):
         yield from self.load_adopted(prepared)
         by_run: dict[tuple[str, int], list[Execution]] = {}
         for execution in snapshot.executions:
-            by_run.setdefault((execution.job, execution.group), []).append(execution)
+            by_run.setdefault((execution.job, execution.run_id), []).append(execution)
             yield
         for key, executions in by_run.items():
             run = Run(executions, snapshot.dependents.get(key, ()))
@@ -139,8 +139,8 @@ class SchedulerState(JobDefinitions):
             if run.dependents:
                 self.add_ended_run(run)
                 yield
-        for name, group in sorted(snapshot.triggers, key=itemgetter(1)):
-            self.add_trigger(name, group, snapshot.triggers[name, group])
+        for name, run_id in sorted(snapshot.triggers, key=itemgetter(1)):
+            self.add_trigger(name, run_id, snapshot.triggers[name, run_id])
             yield
         for name, backfill in snapshot.backfills.items():
             self.set_backfill(name, backfill)
@@ -177,15 +177,15 @@ class SchedulerState(JobDefinitions):
 
     # ---- Requests from users.
 
-    def add_trigger(self, name: str, group: int, record: TriggerRecord) -> None:
-        if self.triggers.get(name, group) is not None:
+    def add_trigger(self, name: str, run_id: int, record: TriggerRecord) -> None:
+        if self.triggers.get(name, run_id) is not None:
             return
-        self.triggers.add(name, group, record)
+        self.triggers.add(name, run_id, record)
         if record.is_planned:
             # If the job was deleted, its trigger must not stay in the store until it is due.
-            self.triggers.postpone(name, group, record.at if name in self.jobs else min(record.at, self.now))
+            self.triggers.postpone(name, run_id, record.at if name in self.jobs else min(record.at, self.now))
         else:
-            self.enqueue(self.triggers.line_up(name, group))
+            self.enqueue(self.triggers.line_up(name, run_id))
 
     def set_backfill(self, name: str, backfill: Backfill | None) -> None:
         """Begin, change or drop a job's backfill. A backfill that has ended does not begin again."""
@@ -237,21 +237,21 @@ class SchedulerState(JobDefinitions):
         job = self.known_job(run.job)
         self.runs.add_run(run, run.job if job is None else destination_of(job), len(self.dependents.get(run.job, ())))
         if run.external:
-            self.reports.check_later(run.job, run.group, run.first.reported, self.now)
+            self.reports.check_later(run.job, run.run_id, run.first.reported, self.now)
 
     def add_ended_run(self, run: Run) -> None:
         """Note that the run's dependent jobs have to be triggered."""
-        self.runs.waiting_dependents.put((run.job, run.group), run.job, len(run.dependents))
-        self.ended_runs[any(map(self.names_important_job, run.dependents))].append((run.job, run.group))
+        self.runs.waiting_dependents.put((run.job, run.run_id), run.job, len(run.dependents))
+        self.ended_runs[any(map(self.names_important_job, run.dependents))].append((run.job, run.run_id))
 
     def names_important_job(self, name: str) -> bool:
         return (job := self.jobs.get(name)) is not None and (job.priority > 0 or self.is_urgent(job))
 
-    def unused_run_id(self, job: str, group: int) -> int:
-        """Return `group`, or the next number that no run or trigger of the job has."""
-        while (job, group) in self.runs or self.triggers.get(job, group) is not None:
-            group += 1
-        return group
+    def unused_run_id(self, job: str, run_id: int) -> int:
+        """Return `run_id`, or the next number that no run or trigger of the job has."""
+        while (job, run_id) in self.runs or self.triggers.get(job, run_id) is not None:
+            run_id += 1
+        return run_id
 
     # ---- Jobs.
 
@@ -271,14 +271,14 @@ class SchedulerState(JobDefinitions):
     def job_of(self, execution: Execution) -> Job | None:
         """Return the job an execution belongs to; None if it was deleted, even if a new job has its name. A new job
         can have runs before it is adopted, because its past fires are decided first."""
-        if execution.group <= (self.purges.until(execution.job) or -1):
+        if execution.run_id <= (self.purges.until(execution.job) or -1):
             return None
         job = self.known_job(execution.job)
-        if job is not None and execution.job not in self.jobs and execution.group < job.created:
+        if job is not None and execution.job not in self.jobs and execution.run_id < job.created:
             return None
         if job is not None and self.has_unadopted_edit(execution.job):  # The adopted job may be a deleted namesake.
             for edit in reversed(self.backlogs[execution.job].edits):
-                if edit.job is not None and edit.job.created > job.created and edit.since <= execution.group:
+                if edit.job is not None and edit.job.created > job.created and edit.since <= execution.run_id:
                     return edit.job
         return job
 

@@ -1,10 +1,11 @@
-"""Fills the rest of a step with the work that is due, one turn of the fair queue after another."""
+"""Fills the rest of a batch with the work that is due, one turn of the fair queue after another."""
 
 from typing import Final
 
 from dkronpy.core.planner.admission.control import Verdict
 from dkronpy.core.planner.admission.fair_queue import URGENT, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import NODE_QUEUE_NS, Bottleneck
+from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Cost
 from dkronpy.core.planner.definitions.adoption import catch_up
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.attempts import start_retry
@@ -12,7 +13,6 @@ from dkronpy.core.planner.starting.backfills import start_backfill_run
 from dkronpy.core.planner.starting.due_fires import DueFires
 from dkronpy.core.planner.starting.queued import start_queued_run
 from dkronpy.core.planner.starting.triggers import start_trigger
-from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Step
 
 _START: Final = {
     Work.TRIGGER: start_trigger,
@@ -25,30 +25,30 @@ _START: Final = {
 as recording a miss. It returns False if the ticket has to go on waiting."""
 
 
-def take_turns(scheduler: SchedulerState, step: Step) -> None:
-    """Serve the queue while the step has room, and note what the remaining work waits for."""
+def take_turns(scheduler: SchedulerState, batch: Batch) -> None:
+    """Serve the queue while the batch has room, and note what the remaining work waits for."""
     queue = scheduler.fair_queue
-    for _ in range(MAX_TICKETS_PER_STEP):
+    for _ in range(MAX_TICKETS_PER_BATCH):
         if (ticket := queue.pop_deferred(scheduler.now)) is None:
             break
         queue.push(scheduler.flow_of(ticket), ticket, scheduler.now)
     queue.open_flows()
-    fires = DueFires(scheduler, step)
+    fires = DueFires(scheduler, batch)
     has_all_fires = fires.enqueue()
-    held_by = _serve(scheduler, step, fires)
+    held_by = _serve(scheduler, batch, fires)
     # Backlogs and backfills are late by nature, so they don't make the cluster count as behind.
     is_late = any(queue.sizes[work] for work in (Work.TRIGGER, Work.RETRY, Work.QUEUED_RUN))
     has_leftovers = is_late or scheduler.timeline.is_due(scheduler.now)
-    scheduler.load.finish_step(has_leftovers=has_leftovers, held_by=held_by if has_all_fires else None)
+    scheduler.load.finish_batch(has_leftovers=has_leftovers, held_by=held_by if has_all_fires else None)
 
 
-def _serve(scheduler: SchedulerState, step: Step, fires: DueFires) -> Bottleneck | None:
-    """Return what the remaining tickets wait for, or None if the next step can go on at once."""
+def _serve(scheduler: SchedulerState, batch: Batch, fires: DueFires) -> Bottleneck | None:
+    """Return what the remaining tickets wait for, or None if the next batch can go on at once."""
     queue = scheduler.fair_queue
     held_by = None
     turns = 0
     while (turn := queue.peek()) is not None:
-        if turns == MAX_TICKETS_PER_STEP or not step.has_room(4) or fires.ends_step:
+        if turns == MAX_TICKETS_PER_BATCH or not batch.has_room(Cost.RESULT) or fires.ends_batch:
             return None
         flow, ticket, rank = turn
         verdict = _admit_ticket(scheduler, ticket, rank)
@@ -67,7 +67,7 @@ def _serve(scheduler: SchedulerState, step: Step, fires: DueFires) -> Bottleneck
         if ticket.work is Work.FIRE:
             is_done = fires.decide(ticket, may_run=may_run)
         else:
-            is_done = _START[ticket.work](scheduler, step, ticket, may_run=may_run)
+            is_done = _START[ticket.work](scheduler, batch, ticket, may_run=may_run)
         if not is_done:
             queue.defer(ticket, since, scheduler.now)
         fires.enqueue_next()
@@ -76,7 +76,7 @@ def _serve(scheduler: SchedulerState, step: Step, fires: DueFires) -> Bottleneck
 
 def _is_passed_over(scheduler: SchedulerState, flow: Flow, ticket: Ticket) -> bool:
     """Return whether a run on several nodes has waited long enough to use the headroom of urgent runs. Busy nodes may
-    never all have room in the same step, because runs on a single node take it at once."""
+    never all have room in the same batch, because runs on a single node take it at once."""
     if ticket.work is Work.RETRY or scheduler.now - scheduler.fair_queue.last_turn_at(flow) < NODE_QUEUE_NS:
         return False
     job = scheduler.known_job(ticket.job)

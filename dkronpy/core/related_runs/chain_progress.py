@@ -58,7 +58,7 @@ class StepRun(msgspec.Struct, frozen=True):
     """A run of a step. It has no executions while it is a trigger, or if the history no longer has it."""
 
     job: str
-    group: int
+    run_id: int
     origin: TriggerOrigin = TriggerOrigin()
     executions: tuple[Execution, ...] = ()
     is_trigger: bool = False
@@ -68,15 +68,15 @@ class StepRun(msgspec.Struct, frozen=True):
     @classmethod
     def of(cls, executions: Sequence[Execution], untriggered: tuple[str, ...] = ()) -> StepRun:
         first = executions[0]
-        return cls(first.job, first.group, first.origin or TriggerOrigin(), tuple(executions), untriggered=untriggered)
+        return cls(first.job, first.run_id, first.origin or TriggerOrigin(), tuple(executions), untriggered=untriggered)
 
     @property
     def key(self) -> tuple[str, int]:
-        return self.job, self.group
+        return self.job, self.run_id
 
     @property
     def ended_at(self) -> TimeNs:
-        return max((execution.finished or self.group for execution in self.executions), default=self.group)
+        return max((execution.finished or self.run_id for execution in self.executions), default=self.run_id)
 
     @property
     def state(self) -> StepState:
@@ -137,7 +137,7 @@ class ChainProgress:
     """The steps that follow from some first runs. Add each step after its parents."""
 
     def __init__(self, first_runs: Iterable[StepRun], now: TimeNs) -> None:
-        self._first_groups = {run.job: run.group for run in first_runs}
+        self._first_run_ids = {run.job: run.run_id for run in first_runs}
         self._now = now
         self._counts: dict[tuple[str, int], bool] = {}
         """All runs of the chain, and whether each still counts."""
@@ -147,14 +147,14 @@ class ChainProgress:
         """Whether a limit kept the reader from looking at all steps and runs."""
 
     def includes(self, run: StepRun) -> bool:
-        if self._first_groups.get(run.job) == (run.origin.rerun_of or run.group):
+        if self._first_run_ids.get(run.job) == (run.origin.rerun_of or run.run_id):
             return True
         return any(parent.key in self._counts for parent in run.origin.parents)
 
     def add_step(self, job: Job, candidates: Iterable[StepRun], waiting: Sequence[ParentRun] = ()) -> None:
         """Add a job with those of the `candidates` that belong to this chain. `waiting` is its `JobState.met`."""
         own = [run for run in candidates if self.includes(run) and not self._is_ahead_of_parent(run)]
-        own.sort(key=lambda run: -run.group)
+        own.sort(key=lambda run: -run.run_id)
         runs = self._pick_current(own)
         self._counts |= {run.key: run in runs for run in own}
         self._active |= {run.key for run in own if run.state in _ACTIVE}
@@ -188,7 +188,7 @@ class ChainProgress:
         def family(run: StepRun) -> frozenset[tuple[str, int]]:
             # A parent outside this chain may have run again, too. Its rerun has the same scheduled time.
             return frozenset(
-                parent.key if parent.key in self._counts else (parent.job, parent.scheduled_time or parent.group)
+                parent.key if parent.key in self._counts else (parent.job, parent.scheduled_time or parent.run_id)
                 for parent in run.origin.parents
             )
 

@@ -38,7 +38,7 @@ class RerunError(Exception):
 def rerun_command(execution: Execution) -> str:
     """Return the command that makes up for an execution. A record that stands for several fires needs a backfill."""
     if execution.count == 1:
-        return f"dkron job rerun {execution.job} {execution.group}"
+        return f"dkron job rerun {execution.job} {execution.run_id}"
     period = f"--from {format_rfc3339(execution.fire)} --to {format_rfc3339(execution.last)}"
     return f"dkron job backfill {execution.job} {period}"
 
@@ -50,7 +50,7 @@ class RunSeries:
     """Links a job's runs to those that repeat their work: reruns, backfills, and the steps after either."""
 
     def __init__(self, runs: Iterable[Run]) -> None:
-        self._runs = sorted(runs, key=lambda run: run.group)
+        self._runs = sorted(runs, key=lambda run: run.run_id)
         self._repeats: dict[object, list[Run]] = defaultdict(list)
         for run in self._runs:
             if run.first.is_for_past:
@@ -59,11 +59,11 @@ class RunSeries:
     def repeats_of(self, run: Run) -> list[Run]:
         """Return the later runs that repeat this run's work, oldest first."""
         # Two triggers can have the same time but other parameters, so a rerun must also name one of these runs.
-        groups = {run.first.rerun_of or run.group}
+        groups = {run.first.rerun_of or run.run_id}
         repeats: list[Run] = []
         for other in self._repeats.get(_work_of(run), ()):
-            if other.group > run.group and (not other.first.rerun_of or other.first.rerun_of in groups):
-                groups.add(other.group)
+            if other.run_id > run.run_id and (not other.first.rerun_of or other.first.rerun_of in groups):
+                groups.add(other.run_id)
                 repeats.append(other)
         return repeats
 
@@ -166,7 +166,7 @@ def build_rerun(
         env = schedule_env(job, first.fire)  # The record of a skipped fire has no variables.
     own = as_parent_run(run, None)
     ran = (as_parent_run(each, job_of(each.job)) for each in side_runs if each.is_complete and each.may_have_run)
-    fitting = sorted((each for each in ran if is_same_cycle(each, own) is not False), key=lambda each: each.group)
+    fitting = sorted((each for each in ran if is_same_cycle(each, own) is not False), key=lambda each: each.run_id)
     newest = {each.job: with_side_runs(each, ()) for each in fitting}
     sides = fit_into_record([*newest.values()], _MAX_SIDE_RUNS_BYTES)
     record = TriggerRecord(
@@ -179,7 +179,7 @@ def build_rerun(
         data=origin.data,
         parents=origin.parents,
         chain=replace(first.chain, past_time=first.scheduled_time, backfill="", rerun_at=now, side_runs=sides),
-        rerun_of=first.rerun_of or run.group,
+        rerun_of=first.rerun_of or run.run_id,
         nodes=tuple(sorted(nodes)),
         kept=tuple(result for result in run.node_results() if nodes and result.node not in nodes),
     )

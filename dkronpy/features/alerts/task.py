@@ -6,7 +6,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from dkronpy.cluster.leader.resources import TermContext, TermTask
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 from dkronpy.features.alerts.kinds import ALARMS, CHANNELS, NOTIFICATIONS, SILENCES
 from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.routing.observer import AlertObserver
@@ -60,8 +60,8 @@ class AlertTask(TermTask):
                 self._alerts.pending.set_silence(change.name, change.new, now)
             self._term.wake()
 
-    def on_commit(self, step: Step) -> None:
-        notifications: dict[str, Notification | None] = step.records_of_kind(NOTIFICATIONS.name)
+    def on_commit(self, batch: Batch) -> None:
+        notifications: dict[str, Notification | None] = batch.records_of_kind(NOTIFICATIONS.name)
         self._send_queue.update(notifications)
         for notification in notifications.values():
             if notification is not None and notification.ended:

@@ -19,7 +19,7 @@ from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS
 from dkronpy.core.model.auth.roles import Access, Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import ApprovalAnswer
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ParentRun, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Text
@@ -116,44 +116,44 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
         return await self._answer(request, name, parse_run_id(id), spec.comment, approves=False)
 
     async def _answer(
-        self, request: Request, name: str, group: int, comment: str, *, approves: bool
+        self, request: Request, name: str, run_id: int, comment: str, *, approves: bool
     ) -> JsonResponse[ApprovalSchema]:
         mirror = self._mirror
         while True:
-            job, run = await self._require_open(name, group)
+            job, run = await self._require_open(name, run_id)
             body = self._describe(request, job, run)
             if not body.may_answer:
                 problem = f"you need the role {body.role!r} for job {name!r}: GET /v1/whoami lists your roles"
                 raise HttpError(403, problem, headers=FORBIDDEN_HEADERS)
             answer = ApprovalAnswer(approves, job.since, self._now(), author_of(request), comment)
-            if await self._writer.put(mirror.jobs[name], group, mirror.run_records[name, group], answer):
+            if await self._writer.put(mirror.jobs[name], run_id, mirror.run_records[name, run_id], answer):
                 break
         try:
             async with asyncio.timeout(ANSWER_TIMEOUT_SECONDS):
-                await mirror.wait_until_absent(ANSWERS, (name, group))
+                await mirror.wait_until_absent(ANSWERS, (name, run_id))
         except TimeoutError:
             return respond(request, body, status=202)
-        for result in await self._executions.of_run(name, group):
+        for result in await self._executions.of_run(name, run_id):
             if result.approval is not None and not result.approval.at:
                 raise HttpError(409, f"your answer came too late, because {explain_reason(result)}")
         return respond(request, body)
 
-    async def _require_open(self, name: str, group: int) -> tuple[Job, Execution]:
+    async def _require_open(self, name: str, run_id: int) -> tuple[Job, Execution]:
         """Return a run that can be answered now, and its job. Raises HttpError 404 or 409."""
         self._context.require_job(name)
-        await self._catalog.requests.wait_for_run(name, group)
-        stored = self._mirror.executions.get(name, {}).get((name, group, 0, ""))
+        await self._catalog.requests.wait_for_run(name, run_id)
+        stored = self._mirror.executions.get(name, {}).get(ExecutionKey(name, run_id, 0, ""))
         if stored is not None and (job := self._job_if_open(stored.value)):
             return job, stored.value
         fix = "it has been answered, has ended or is not due yet; dkron job approvals lists those that wait"
-        raise HttpError(409, f"run {group} of job {name!r} doesn't wait for approval: {fix}")
+        raise HttpError(409, f"run {run_id} of job {name!r} doesn't wait for approval: {fix}")
 
     def _job_if_open(self, run: Execution) -> Job | None:
         """Return the run's job if the run can be answered. The leader may have yet to end a run that can't."""
         job = self._mirror.definitions.get(run.job)
         if job is None or run.approval is None or not run.awaits_approval or run.approval.revision != job.since:
             return None
-        is_answered = self._mirror.get(ANSWERS, (run.job, run.group)) is not None
+        is_answered = self._mirror.get(ANSWERS, (run.job, run.run_id)) is not None
         return None if is_answered or run.not_before <= self._now() else job
 
     def _describe(self, request: Request, job: Job, run: Execution) -> ApprovalSchema:
@@ -162,7 +162,7 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
         hidden = self._visibility_of(request).with_hidden_output(parent.job for parent in origin.parents)
         return ApprovalSchema(
             job_name=job.name,
-            run_id=str(run.group),
+            run_id=str(run.run_id),
             role=job.approval.role,
             may_answer=_may_answer(caller(request).access, job, job.approval.role),
             scheduled_time=format_rfc3339(run.scheduled_time),
@@ -182,6 +182,6 @@ def _may_answer(access: Access, job: Job, role: str) -> bool:
 
 def _describe_parent(run: ParentRun, *, is_hidden: bool) -> ApprovalParentSchema:
     if is_hidden:
-        return ApprovalParentSchema(run.job, str(run.group), run.status, None, None)
+        return ApprovalParentSchema(run.job, str(run.run_id), run.status, None, None)
     data = {node: msgspec.Raw(text) for node, text in run.return_data.items()}
-    return ApprovalParentSchema(run.job, str(run.group), run.status, run.parameters, data)
+    return ApprovalParentSchema(run.job, str(run.run_id), run.status, run.parameters, data)

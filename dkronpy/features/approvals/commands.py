@@ -5,10 +5,10 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Detail, Listing, format_pairs
-from dkronpy.cli.base.parser import CommandParser
-from dkronpy.cli.base.terminal import format_relative, format_time
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Detail, Listing, format_pairs
+from dkronpy.console.parser import CommandParser
+from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Approval

@@ -17,11 +17,11 @@ ANSWERS: Final = NumberedKind("answers", ApprovalAnswer, replace(LOCAL_JOB_LIFE_
 
 
 class AnswerWriter(Writer):
-    async def put(self, job: Versioned[Job], group: int, run: Versioned[RunRecord], answer: ApprovalAnswer) -> bool:
+    async def put(self, job: Versioned[Job], run_id: int, run: Versioned[RunRecord], answer: ApprovalAnswer) -> bool:
         """Store the first answer for a run. Return False if there is one, or if the job or the run has changed."""
         name = job.value.name
-        key = self._keys.of(ANSWERS)(name, group)
-        guards = [guard_unchanged(self._keys.job(name), job), guard_unchanged(self._keys.run(name, group), run)]
+        key = self._keys.of(ANSWERS)(name, run_id)
+        guards = [guard_unchanged(self._keys.job(name), job), guard_unchanged(self._keys.run(name, run_id), run)]
         action = AuditAction.APPROVED if answer.approves else AuditAction.REJECTED
-        audit = self._audit(answer.by, action, ObjectKind.RUN, name, run=str(group), detail=answer.comment)
+        audit = self._audit(answer.by, action, ObjectKind.RUN, name, run=str(run_id), detail=answer.comment)
         return await self._commit([*guards, Guard(key, 0)], [Put(key, encode(answer)), audit]) is not None

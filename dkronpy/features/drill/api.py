@@ -317,7 +317,7 @@ class DrillRoutes(ContextResource, tag="cluster"):
             ExecutionQuery(states=frozenset({ExecutionState.LOST})), _MAX_LOST_EXECUTIONS
         )
         return [
-            FireFinding(FireAnomaly.LOST, run.job, run.fire or run.group, f"on {run.node}: {run.error}")
+            FireFinding(FireAnomaly.LOST, run.job, run.fire or run.run_id, f"on {run.node}: {run.error}")
             for run in reversed(lost)
             if (run.finished or 0) >= injection.at
         ]

@@ -7,11 +7,11 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import Detail, sanitize
-from dkronpy.cli.base.parser import CommandParser, add_flag
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Unreachable
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.output import Detail, sanitize
+from dkronpy.console.parser import CommandParser, add_flag
+from dkronpy.console.terminal import format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Drill, DrillFinding, DrillResult

@@ -60,12 +60,12 @@ class DrillEvidence:
 def find_pruning_horizon(policy: RetentionPolicy, executions: Sequence[Execution], now: TimeNs) -> TimeNs:
     """Return the time before which the limits other than `count` may have deleted some of a job's executions."""
     horizons = [now - age for age in (policy.age, policy.failed_age) if age is not None]
-    failed = {execution.group for execution in executions if execution.state in FAILED_STATES}
+    failed = {execution.run_id for execution in executions if execution.state in FAILED_STATES}
     if policy.failed_count and len(failed) >= policy.failed_count:
         horizons.append(min(failed))
     size = sum(execution.output_size for execution in executions)
     if policy.size is not None and 2 * size > policy.size:  # Otherwise there is room for as much again.
-        horizons.append(min(execution.group for execution in executions))
+        horizons.append(min(execution.run_id for execution in executions))
     return max(horizons, default=0)
 
 
@@ -81,7 +81,7 @@ def find_anomalies(evidence: DrillEvidence) -> Iterator[FireFinding]:
     for fire, node in evidence.ledger:
         logged[fire][node] += 1
     pruned = len(evidence.executions) >= evidence.kept
-    oldest = min(execution.group for execution in evidence.executions) if pruned else 0
+    oldest = min(execution.run_id for execution in evidence.executions) if pruned else 0
     for fire in evidence.due:
         records = by_fire[fire] or [span for span in spans if span.fire <= fire <= span.last]
         # An old fire without a record proves nothing if the history has been pruned.
@@ -93,7 +93,7 @@ def _check_fire(job: Job, fire: TimeNs, records: Sequence[Execution], logged: Co
     first_attempts = [record for record in records if record.attempt <= 1]  # a retry is meant to run again
     started = [record for record in first_attempts if record.started is not None]
     nodes = Counter(record.node for record in started) | logged
-    run_ids = {record.group for record in started}
+    run_ids = {record.run_id for record in started}
     if nodes.total() > 1 and (nodes.total() > _allowed_starts(job, len(nodes)) or len(run_ids) > 1):
         yield FireFinding(FireAnomaly.TWICE, job.name, fire, f"started on {', '.join(sorted(nodes.elements()))}")
     if not records and not logged:

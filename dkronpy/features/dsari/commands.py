@@ -6,8 +6,8 @@ from argparse import Namespace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, UsageError
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
     from dkronpy.features.dsari.jobs import JobDirectoryContent

@@ -282,14 +282,14 @@ class TriggerWatcher:
                 read = await self._threads.run(self.directory.read, claim)
                 if read is None:
                     return  # another server has handled it
-                group = await self._trigger(claim, revision, *read)
+                run_id = await self._trigger(claim, revision, *read)
             except (SpecError, JobError, ValueError) as error:
                 new_path = await self._threads.run(self.directory.set_aside, claim, str(error))
                 extra = {"job": ascii(claim.job), "file": ascii(new_path)}
                 log.warning("invalid trigger file moved aside: %s", ascii(str(error)), extra=extra)
                 return
-            if group is not None:
-                log.info("run triggered by a file", extra={"job": claim.job, "group": group})
+            if run_id is not None:
+                log.info("run triggered by a file", extra={"job": claim.job, "group": run_id})
                 break
         await self._threads.run(self.directory.remove, claim)
 

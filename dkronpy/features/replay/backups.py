@@ -6,9 +6,8 @@ from typing import Any
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay import recording
 from dkronpy.features.replay.recording import ClusterRecording, RecordedJob
@@ -38,7 +37,7 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
                     stored[kind_name][keys.kinds[kind_name].id(name, rest)] = keys.kinds[kind_name].decode(value)
             case BackupExecution(execution):  # newest first
                 # Of the older executions, the newest of each category is kept. It shows how far the history goes back.
-                if execution.group < start - recording.LOOKBACK_NS:
+                if execution.run_id < start - recording.LOOKBACK_NS:
                     if (execution.job, recording.retention_category(execution)) in older:
                         continue
                     older.add((execution.job, recording.retention_category(execution)))

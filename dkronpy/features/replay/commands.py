@@ -6,10 +6,10 @@ from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError, as_usage_error
-from dkronpy.cli.base.output import Column, Listing, OutputFormat
-from dkronpy.cli.base.parser import CommandParser, add_time
-from dkronpy.cli.base.terminal import TIME_FORMATS_HELP, ProgressLine, format_time
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError, as_usage_error
+from dkronpy.console.output import Column, Listing, OutputFormat
+from dkronpy.console.parser import CommandParser, add_time
+from dkronpy.console.terminal import TIME_FORMATS_HELP, ProgressLine, format_time
 from dkronpy.core.values.units import TimeNs
 from dkronpy.util.plain_text import join_names, pluralize
 

@@ -100,7 +100,7 @@ def queued_placeholder(run: Execution) -> Execution:
     """Return a placeholder for a queued run. A replay always has a node, so the run can only wait for other runs."""
     return Execution(
         run.job,
-        run.group,
+        run.run_id,
         0,
         "",
         ExecutionState.QUEUED,
@@ -117,7 +117,7 @@ def running_placeholder(run: Execution) -> Execution:
     node = SCENARIO_NODE
     return Execution(
         run.job,
-        run.group,
+        run.run_id,
         1,
         node,
         ExecutionState.RUNNING,

@@ -29,7 +29,7 @@ def check_retries(record: RecordedJob, run: RecordedRun, findings: ReplayFinding
         failed = [each for each in map(_as_first_known, executions) if each.state.is_final and not each.success]
         if not (number and failed):
             continue
-        if run.first.group < record.pruned_before:
+        if run.first.run_id < record.pruned_before:
             findings.add_unchecked(RecordingGap.PRUNED, record.name)
         else:
             _check_attempt(record, failed, attempts.get(number + 1, ()), findings)
@@ -101,7 +101,7 @@ def check_dependent(
     unused = dict(parents)
     for run in record.runs:
         first = run.first
-        keys = [(each.job, each.group) for each in first.origin.parents] if first.origin else []
+        keys = [(each.job, each.run_id) for each in first.origin.parents] if first.origin else []
         for key in keys:
             unused.pop(key, None)
         if first.trigger is not Trigger.PARENT or not start <= first.fire <= end:
@@ -131,7 +131,7 @@ def _find_parent_runs(
 
     kinships = [(job.dependency, Kinship(job.dependency, job_of)) for job in record.definitions if job.dependency]
     jobs = {job for _, kinship in kinships for line in kinship.lines.values() for job in line} & recording.jobs.keys()
-    runs = {(name, run.first.group): run for name in sorted(jobs) for run in recording.jobs[name].runs}
+    runs = {(name, run.first.run_id): run for name in sorted(jobs) for run in recording.jobs[name].runs}
     common = defaultdict[str, set[str]](set)
     for dependency, kinship in kinships:
         for name in dependency.names:
@@ -195,7 +195,7 @@ def _find_gap(record: RecordedJob, job: Job, ended: TimeNs) -> RecordingGap | No
 
 def _is_complete(run: RecordedRun, record: RecordedJob) -> bool:
     """Whether a run has started and ended, and its executions were neither deleted nor replaced by late results."""
-    whole = run.first.group >= record.pruned_before and not any(execution.replaced for execution in run.executions)
+    whole = run.first.run_id >= record.pruned_before and not any(execution.replaced for execution in run.executions)
     return whole and run.first.attempt == 1 and run.ended != END_OF_TIME_NS
 
 

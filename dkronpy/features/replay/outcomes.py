@@ -212,7 +212,7 @@ class OutcomeCheck:
         replayed = list[str]()
         for index, job in enumerate(record.possible_definitions(now + 1)):
             if replaced:
-                newer = Execution(job.name, first.group + 1, decided=now + 1)
+                newer = Execution(job.name, first.run_id + 1, decided=now + 1)
                 runs = [
                     concurrent_runs.running_placeholder(Execution(job.name, 0)),
                     concurrent_runs.queued_placeholder(newer),
@@ -223,7 +223,7 @@ class OutcomeCheck:
             definition_gap = RecordingGap.TIMING if index else None
             for each, gap in ((scenario, definition_gap), (self._with_more_slots(scenario), RecordingGap.GROUP)):
                 if each is not None:
-                    replayed.append(describe_outcome(each.serve_queue(first.group)))
+                    replayed.append(describe_outcome(each.serve_queue(first.run_id)))
                     if replayed[-1] == describe_outcome(first):
                         self._findings.add_agreement(DecisionTopic.QUEUE, record.name, gap)
                         return

@@ -32,7 +32,7 @@ def replay(
             findings.add_unchecked(RecordingGap.UNREADABLE, name, 0)
         records = [recording.jobs[name] for name in names]
         all_runs = (run for record in records for run in record.runs)
-        runs = [run for run in all_runs if start <= run.first.fire <= end or start <= run.first.group <= end]
+        runs = [run for run in all_runs if start <= run.first.fire <= end or start <= run.first.run_id <= end]
         OutcomeCheck(recording, findings).check(runs)
         for run in runs:
             check_retries(recording.jobs[run.first.job], run, findings)
@@ -64,7 +64,7 @@ def _check_fires(
             if fire in single:
                 continue
             job = record.definition_at(fire)
-            index = bisect_right(merged, fire, key=lambda each: each.group) - 1
+            index = bisect_right(merged, fire, key=lambda each: each.run_id) - 1
             if index >= 0 and fire <= merged[index].last:
                 covered[index] += 1
             elif job.is_external:
@@ -81,11 +81,11 @@ def _check_fires(
     for fire in unrecorded(low, high):
         findings.add_deviation(fire, name, DecisionTopic.FIRE, OUTCOME_NO_FIRE, "fires")
     for index, each in enumerate(merged):
-        if each.last < start or each.group > end:
+        if each.last < start or each.run_id > end:
             continue
         findings.add_unchecked(RecordingGap.MERGED, name, each.count - 1)
         # A merged record may also stand for triggers, and span runs that were pruned.
-        if each.group >= record.pruned_before and covered[index] > each.count:
+        if each.run_id >= record.pruned_before and covered[index] > each.count:
             recorded = f"{each.count} fires"
             findings.add_deviation(each.fire, name, DecisionTopic.FIRE, recorded, f"{covered[index]} fires")
 

@@ -1,6 +1,6 @@
 """Holds the input of `dkron replay`: a cluster's job definitions and executions, from which past states are rebuilt.
 
-The leader "decides" a fire by starting, queueing or skipping a run. The executions of a run share a `group` number,
+The leader "decides" a fire by starting, queueing or skipping a run. The executions of a run share a `run_id` number,
 which is about the time of its fire or trigger. An unstarted run has attempt 0."""
 
 import re
@@ -102,9 +102,9 @@ class RecordedJob:
         """The runs that a leader has decided for this job, and not for an earlier one of its name, by group."""
         by_group: defaultdict[int, list[Execution]] = defaultdict(list)
         for execution in self.executions:
-            if execution.epoch and not execution.reported and execution.group >= self.definitions[0].since:
-                by_group[execution.group].append(execution)
-        return [RecordedRun(by_group[group]) for group in sorted(by_group)]
+            if execution.epoch and not execution.reported and execution.run_id >= self.definitions[0].since:
+                by_group[execution.run_id].append(execution)
+        return [RecordedRun(by_group[run_id]) for run_id in sorted(by_group)]
 
     def definition_at(self, at: TimeNs) -> Job:
         """Return the definition that applied to a fire at this time."""
@@ -125,7 +125,7 @@ class RecordedJob:
 
     def is_catching_up(self, at: TimeNs) -> bool:
         """Whether the leader still had old fires of the job to decide at this time. Queued runs wait for that."""
-        index = bisect_left(self.runs, at - SWEEP_THRESHOLD_NS, key=lambda run: run.first.group)
+        index = bisect_left(self.runs, at - SWEEP_THRESHOLD_NS, key=lambda run: run.first.run_id)
         return any(run.decided >= at for run in self.runs[max(index - _BACKLOG_SEARCH_RUNS, 0) : index])
 
     def _definition_index(self, at: TimeNs) -> int:

@@ -1,6 +1,6 @@
 """Calls the planner for `dkron replay`, each time on a fresh scheduler state that recreates one past moment.
 
-A step is the set of decisions that one call of the planner makes."""
+A batch is the set of decisions that one call of the planner makes."""
 
 import random
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -16,17 +16,17 @@ from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor, Pause, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.values.units import TimeNs
 
 SCENARIO_NODE: Final = "node"
 """The one node of every scenario. It has every executor, and the jobs have no tags."""
-_MAX_STEP_RECORDS: Final = 200
+_MAX_BATCH_RECORDS: Final = 200
 _SINGLE_DECISION_RECORDS: Final = 12
 """This limit leaves room for a decision or two, so that an overdue fire doesn't bring all later fires with it."""
 _SEEDED_RANDOM: Final = random.Random(0)
@@ -53,27 +53,27 @@ class ReplayScenario:
         if not scheduled:
             asked = 0 if recorded.origin is None else recorded.origin.asked
             trigger = TriggerRecord(recorded.fire, recorded.trigger, asked=asked)
-            scheduler.add_trigger(self.job.name, recorded.group, trigger)
-        step = plan(scheduler, max(self.now, recorded.fire) if scheduled else self.now, _SINGLE_DECISION_RECORDS)
-        if step is None:
+            scheduler.add_trigger(self.job.name, recorded.run_id, trigger)
+        batch = plan(scheduler, max(self.now, recorded.fire) if scheduled else self.now, _SINGLE_DECISION_RECORDS)
+        if batch is None:
             return None
-        known = {(run.job, run.group) for run in self.runs}
-        added = (run.executions[0] for key, run in step.runs.items() if run is not None and key not in known)
+        known = {(run.job, run.run_id) for run in self.runs}
+        added = (run.executions[0] for key, run in batch.runs.items() if run is not None and key not in known)
         return next((run for run in added if run.fire == recorded.fire), None)
 
-    def serve_queue(self, group: int) -> Execution:
+    def serve_queue(self, run_id: int) -> Execution:
         """Start and drop queued runs. Return the first execution of the job's run with this group."""
         scheduler = self._build_state(None)
         for other in self.others:  # the round-robin order is not recorded, so let this job go first
             scheduler.queue.note_turn(other.name)
-        plan(scheduler, self.now, _MAX_STEP_RECORDS)
-        return next(iter(scheduler.runs[self.job.name, group].executions.values()))
+        plan(scheduler, self.now, _MAX_BATCH_RECORDS)
+        return next(iter(scheduler.runs[self.job.name, run_id].executions.values()))
 
     def retry(self, failed: Execution) -> Execution | None:
         """End an execution as recorded. Return the attempt that follows it."""
         scheduler = self._build_state(None)
         _finish_run(scheduler, [failed], self.now)
-        executions = scheduler.runs[failed.job, failed.group].executions.values()
+        executions = scheduler.runs[failed.job, failed.run_id].executions.values()
         return next((execution for execution in executions if execution.attempt > failed.attempt), None)
 
     def finish_parent_runs(self, runs: Iterable[Sequence[Execution]]) -> Iterator[Execution]:
@@ -85,13 +85,13 @@ class ReplayScenario:
             scheduler.jobs[executions[0].job] = Job(
                 executions[0].job, depends_on=Dependency(ancestors) if ancestors else None
             )
-            for step in _finish_run(scheduler, executions, max(execution.finished or 0 for execution in executions)):
-                yield from (run for run in step.decided if run.job == self.job.name)
-            for job, group in list(scheduler.runs):
-                scheduler.runs.end_run(scheduler.runs[job, group])
-                if group in scheduler.queue.by_job.get(job, ()):
-                    scheduler.queue.remove(job, group)
-                scheduler.runs.remove_run(job, group)
+            for batch in _finish_run(scheduler, executions, max(execution.finished or 0 for execution in executions)):
+                yield from (run for run in batch.decided if run.job == self.job.name)
+            for job, run_id in list(scheduler.runs):
+                scheduler.runs.end_run(scheduler.runs[job, run_id])
+                if run_id in scheduler.queue.by_job.get(job, ()):
+                    scheduler.queue.remove(job, run_id)
+                scheduler.runs.remove_run(job, run_id)
 
     def _build_state(self, fire: TimeNs | None) -> SchedulerState:
         """Return a scheduler state in which the job's fires from `fire` on are due, or no fires if that is None."""
@@ -110,14 +110,14 @@ class ReplayScenario:
         return scheduler
 
 
-def _finish_run(scheduler: SchedulerState, executions: Sequence[Execution], now: TimeNs) -> list[Step]:
-    """Add a run to the scheduler state, and let its last execution end as recorded. Return the steps that follow."""
+def _finish_run(scheduler: SchedulerState, executions: Sequence[Execution], now: TimeNs) -> list[Batch]:
+    """Add a run to the scheduler state, and let its last execution end as recorded. Return the batches that follow."""
     *earlier, last = sorted(executions, key=lambda execution: (execution.attempt, execution.finished or 0))
     scheduler.add_run(Run([*earlier, replace(last, state=ExecutionState.RUNNING, spool=SCENARIO_NODE)]))
     result = ExecutionEnded(last.key, last.state, last.started, last.finished or now, last.exit_code)
     scheduler.inbox.ended.append(result)
-    step = plan(scheduler, now, _MAX_STEP_RECORDS)
-    return [] if step is None else [step]
+    batch = plan(scheduler, now, _MAX_BATCH_RECORDS)
+    return [] if batch is None else [batch]
 
 
 def replay_fires(definitions: Sequence[Job], start: TimeNs, end: TimeNs) -> Iterator[TimeNs]:
@@ -130,9 +130,9 @@ def replay_fires(definitions: Sequence[Job], start: TimeNs, end: TimeNs) -> Iter
     scheduler = SchedulerState(snapshot, epoch=1, rng=_SEEDED_RANDOM, now=start)
 
     def plan_until(now: TimeNs) -> Iterator[TimeNs]:
-        while (step := plan(scheduler, now, _MAX_STEP_RECORDS)) is not None:
-            scheduler.inbox.archived.extend(execution for execution, _ in step.results)
-            yield from (execution.fire for execution in step.decided if start <= execution.fire <= end)
+        while (batch := plan(scheduler, now, _MAX_BATCH_RECORDS)) is not None:
+            scheduler.inbox.archived.extend(execution for execution, _ in batch.results)
+            yield from (execution.fire for execution in batch.decided if start <= execution.fire <= end)
 
     for job in definitions:
         if start <= job.since <= end:

@@ -158,7 +158,7 @@ def _parse_execution(document: _Json) -> Execution:
         chain = ChainContext(_parse_time(document["chain_time"]), past_time=_parse_time(document["scheduled_time"]))
     return Execution(
         job=document["job_name"],
-        group=document["group"],
+        run_id=document["group"],
         attempt=document["attempt"],
         node=document["node_name"],
         state=ExecutionState(document["state"]),

@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import History, HistoryError, StoredOutput
 from dkronpy.util.tasks import wait_for_event
@@ -140,7 +139,7 @@ class OutputWaiter:
                 self._restart_wait(key)
                 continue
             except Exception:  # the leader must go on
-                log.exception("a report failed", extra={"job": key[0]})
+                log.exception("a report failed", extra={"job": key.job})
                 tail = None
             self._release_if_ready(key, tail)
 

@@ -161,7 +161,7 @@ def _cronitor_url(endpoint: str, report: DkronReport) -> str:
     query = {
         "host": execution.node,
         "message": message[:_MAX_CRONITOR_MESSAGE_CHARS],
-        "series": f"{execution.group}-{node}",
+        "series": f"{execution.run_id}-{node}",
         "state": state,
     }
     return f"{endpoint.rstrip('/')}/{quote(execution.job, safe='')}?{urlencode(query)}"

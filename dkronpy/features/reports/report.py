@@ -50,7 +50,7 @@ class DkronReport:
             f"Success: {_format_success(execution)}",
             f"Node: {execution.node}",
             f"Output: {self._output()}",
-            f"Execution group: {execution.group}",
+            f"Execution group: {execution.run_id}",
         ]
         if execution.scheduled_time != execution.fire:
             label = "Run again for" if execution.rerun_of else "Run for"

@@ -18,8 +18,8 @@ from dkronpy.cluster.leader.resources import TermContext, TermTask
 from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import DRILL_JOB_NAME
-from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStarted
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.nodes.messages import ExecutionStarted
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.features.alerts.messages.output_mail import OutputMailer
@@ -108,7 +108,7 @@ class ReportTask(TermTask):
         await self._processors.long_outputs.keep(chunks)
 
     def on_execution_start(self, message: ExecutionStarted) -> None:
-        if not any(start_report_receivers(self._settings())) or message.key[0] == DRILL_JOB_NAME:
+        if not any(start_report_receivers(self._settings())) or message.key.job == DRILL_JOB_NAME:
             return
         execution = self._scheduler.runs.execution(message.key)
         job = None if execution is None else self._scheduler.job_of(execution)
@@ -123,7 +123,7 @@ class ReportTask(TermTask):
 
     def _add_end_report(self, execution: Execution, settings: Settings) -> bool:
         """Queue a report once its output is stored. Return false if none is needed, or if it has been sent."""
-        run = self._scheduler.runs.get((execution.job, execution.group))
+        run = self._scheduler.runs.get((execution.job, execution.run_id))
         job = self._scheduler.job_of(execution)
         if run is None or job is None:
             return False
@@ -149,7 +149,7 @@ class ReportTask(TermTask):
         """Return whether an execution's processors have yet to run."""
         execution = self._scheduler.runs.execution(key)
         job = None if execution is None else self._scheduler.job_of(execution)
-        return job is not None and bool(job.processors) and key not in self._scheduler.runs[key[:2]].reports_sent
+        return job is not None and bool(job.processors) and key not in self._scheduler.runs[key.run_key].reports_sent
 
     # ---- sending
 

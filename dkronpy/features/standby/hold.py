@@ -2,7 +2,7 @@
 
 Only the active cluster changes a job's state and notifies users. The standby holds copies. But a cluster that has just
 become the standby still finishes its runs. It stores their effects on the state separately, as *leftovers*, which the
-active cluster merges and then marks as `absorbed`. All this happens in the leader's *steps* (commits)."""
+active cluster merges and then marks as `absorbed`. All this happens in the leader's *batches* (commits)."""
 
 from dataclasses import dataclass, field
 from typing import Final
@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobState, JobStatus, StandbyResults
 from dkronpy.core.model.outage import OutageKind
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.chains.matching import MAX_WAITING_RUNS_PER_PARENT
 from dkronpy.core.planner.chains.parent_runs import fit_into_record
 from dkronpy.core.planner.hooks import SchedulingHold
 from dkronpy.core.planner.results.counters import add_counter_difference
 from dkronpy.core.planner.results.dependents import trigger_dependent
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.observer import AlertObserver
 from dkronpy.features.alerts.routing.outages import RunProblem, record_duration, record_problem, record_success
@@ -49,43 +49,43 @@ class StandbyHold(SchedulingHold):
         self._own_leftovers = [name for name, state in scheduler.states.notable().items() if state.leftovers]
         """Jobs that have leftovers from when this cluster stood by."""
 
-    def plan(self, step: Step, now: TimeNs) -> None:
+    def plan(self, batch: Batch, now: TimeNs) -> None:
         """Merge leftovers: first this cluster's own, from when it was the standby, and then the other cluster's."""
         if self.active:
             return
         scheduler = self._scheduler
-        while self._own_leftovers and step.has_room(1 + MAX_WAITING_RUNS_PER_PARENT):
+        while self._own_leftovers and batch.has_room(Cost.RECORD + MAX_WAITING_RUNS_PER_PARENT):
             state = scheduler.state(name := self._own_leftovers.pop())
             if state.leftovers is not None:
-                step.set_state(scheduler.states, name, replace(state, leftovers=None))
-                _merge_leftovers(scheduler, step, name, state.leftovers, now)
-        while self._peer_updates.leftovers and step.has_room(1 + MAX_WAITING_RUNS_PER_PARENT):
-            _merge_leftovers(scheduler, step, *self._peer_updates.leftovers.popitem(), now)
+                batch.set_state(scheduler.states, name, replace(state, leftovers=None))
+                _merge_leftovers(scheduler, batch, name, state.leftovers, now)
+        while self._peer_updates.leftovers and batch.has_room(Cost.RECORD + MAX_WAITING_RUNS_PER_PARENT):
+            _merge_leftovers(scheduler, batch, *self._peer_updates.leftovers.popitem(), now)
 
-    def finish(self, step: Step) -> None:
+    def finish(self, batch: Batch) -> None:
         if self.active:
-            _finish_standby_step(self._scheduler, step, self._peer_updates.states)
+            _finish_standby_batch(self._scheduler, batch, self._peer_updates.states)
 
 
 # ---- The standby.
 
 
-def _finish_standby_step(scheduler: SchedulerState, step: Step, copies: dict[str, JobState]) -> None:
-    """End a step of a standby: turn its changes of states into leftovers, and write the copies that have arrived."""
-    step.finished_ephemeral_jobs.clear()  # the active cluster deletes run-once jobs when it learns of their success
-    for name, before in step.former_states.items():
+def _finish_standby_batch(scheduler: SchedulerState, batch: Batch, copies: dict[str, JobState]) -> None:
+    """End a batch of a standby: turn its changes of states into leftovers, and write the copies that have arrived."""
+    batch.finished_ephemeral_jobs.clear()  # the active cluster deletes run-once jobs when it learns of their success
+    for name, before in batch.former_states.items():
         after = scheduler.states.get(name)
         if after is not None and after.purge <= before.purge:
             leftovers = _extend_leftovers(before, after, scheduler.now)
-            step.set_state(scheduler.states, name, replace(with_replicated_fields(after, before), leftovers=leftovers))
+            batch.set_state(scheduler.states, name, replace(with_replicated_fields(after, before), leftovers=leftovers))
     # Wait until the leader has applied all job edits (`backlogs`), because applying a deletion would undo a copy.
-    while copies and not scheduler.backlogs and step.has_room(1):
+    while copies and not scheduler.backlogs and batch.has_room(Cost.RECORD):
         name, copy = copies.popitem()
         state = with_replicated_fields(old := scheduler.state(name), copy)
         if state.leftovers == state.absorbed:
             state = replace(state, leftovers=None)
         if state != old and (name in scheduler.states or name in scheduler.upcoming_edits):
-            step.set_state(scheduler.states, name, state)
+            batch.set_state(scheduler.states, name, state)
 
 
 def _extend_leftovers(before: JobState, after: JobState, now: TimeNs) -> StandbyResults | None:
@@ -93,7 +93,7 @@ def _extend_leftovers(before: JobState, after: JobState, now: TimeNs) -> Standby
     previous = before.leftovers
     own = JobState() if previous is None else previous.state
     new = add_counter_difference(own, after, before) if after.ended_count > before.ended_count else own
-    if after.status_group > before.status_group and after.status_group >= own.status_group:
+    if after.status_run_id > before.status_run_id and after.status_run_id >= own.status_run_id:
         new = _with_status(new, after)
     if after.outage is not None and (before.outage is None or after.outage.noticed != before.outage.noticed):
         new = replace(new, outage=after.outage)
@@ -112,7 +112,7 @@ def _with_status(state: JobState, source: JobState) -> JobState:
     return replace(
         state,
         status=source.status,
-        status_group=source.status_group,
+        status_run_id=source.status_run_id,
         status_time=source.status_time,
         status_for_past=source.status_for_past,
         check=source.check,
@@ -122,7 +122,9 @@ def _with_status(state: JobState, source: JobState) -> JobState:
 # ---- The active cluster.
 
 
-def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers: StandbyResults, now: TimeNs) -> None:
+def _merge_leftovers(
+    scheduler: SchedulerState, batch: Batch, name: str, leftovers: StandbyResults, now: TimeNs
+) -> None:
     """Add the part of the leftovers to the job's state that was not merged before. They may arrive repeatedly."""
     job = scheduler.jobs.get(name)
     state = scheduler.state(name)
@@ -133,7 +135,7 @@ def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers
     old = merged.state if merged is not None and merged.since == leftovers.since else JobState()
     state = add_counter_difference(state, new, old)
     works = False
-    if new.status_group > old.status_group and new.status_group >= state.status_group:
+    if new.status_run_id > old.status_run_id and new.status_run_id >= state.status_run_id:
         state = _with_status(state, new)
         works = new.status is JobStatus.SUCCESS
     if isinstance(scheduler.observer, AlertObserver):
@@ -143,11 +145,11 @@ def _merge_leftovers(scheduler: SchedulerState, step: Step, name: str, leftovers
     if new.spent and not old.spent and job.ephemeral and not state.spent:
         state = replace(state, spent=True)
         scheduler.timeline.remove(name)
-        step.finished_ephemeral_jobs.append(name)
-    step.set_state(scheduler.states, name, replace(state, absorbed=leftovers))
+        batch.finished_ephemeral_jobs.append(name)
+    batch.set_state(scheduler.states, name, replace(state, absorbed=leftovers))
     for parent in new.met:
         if all(parent.key != run.key for run in old.met):
-            trigger_dependent(scheduler, step, name, parent, now)
+            trigger_dependent(scheduler, batch, name, parent, now)
 
 
 def _merge_outage(
@@ -157,11 +159,11 @@ def _merge_outage(
     contain the job's newest run, and that it succeeded. The failure of an older run is reported, but doesn't leave a
     working job broken."""
     if (outage := new.outage) is not None and outage != old.outage:
-        if outage.problem is OutageKind.UNUSUAL or outage.last > state.status_group:
+        if outage.problem is OutageKind.UNUSUAL or outage.last > state.status_run_id:
             works = False
-        elif outage.problem is OutageKind.FAILED and outage.last < state.status_group:
+        elif outage.problem is OutageKind.FAILED and outage.last < state.status_run_id:
             works = works or state.outage is None or state.outage.ended > 0
-        since = outage.since if outage.group == outage.last else outage.noticed
+        since = outage.since if outage.run_id == outage.last else outage.noticed
         problem = RunProblem(
             outage.problem, outage.last, since, outage.detail, outage.node, outage.where, outage.cause, outage.by_hand
         )

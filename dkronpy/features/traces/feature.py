@@ -10,9 +10,9 @@ from dkronpy.cluster.leader.resources import TermContext, TermTask
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.records import RunRecord
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.hooks import RunTracing
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.feature import Feature, FeatureHost
 from dkronpy.util.threads import DaemonThreadPool
@@ -85,8 +85,8 @@ class TraceTask(TermTask, RunTracing):
     def of_attempt(self, execution: Execution) -> str:
         return self._tracer.traceparent(execution, self._job_created(execution), execution.id)
 
-    def on_commit(self, step: Step) -> None:
-        for key, record in step.runs.items():
+    def on_commit(self, batch: Batch) -> None:
+        for key, record in batch.runs.items():
             if record is None:
                 self._recorded.discard(key)
             elif key not in self._recorded and all(each.state.is_final for each in record.executions):
@@ -102,7 +102,7 @@ class TraceTask(TermTask, RunTracing):
     def _record(self, record: RunRecord) -> None:
         run = Run(record.unpack())
         if not run.external:
-            self._recorded.add((run.job, run.group))
+            self._recorded.add((run.job, run.run_id))
             self._tracer.record(run, self._job_created(run.first))
             self._has_spans.set()
 

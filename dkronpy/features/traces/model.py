@@ -22,7 +22,7 @@ class SpanOutline(NamedTuple):
 
 def derive_id(run: Execution, job_created: TimeNs, part: str, size_bytes: int) -> int:
     """Return an id for a part of a run. `job_created` tells clusters apart that run the same job at the same time."""
-    identity = f"{run.job}/{job_created}/{run.group}/{part}"
+    identity = f"{run.job}/{job_created}/{run.run_id}/{part}"
     return int.from_bytes(blake2b(identity.encode(), digest_size=size_bytes).digest())
 
 
@@ -44,7 +44,7 @@ def outline_run(run: Run) -> SpanOutline:
     state = run.status().value if run.may_have_run else first.state.value
     attributes: dict[str, str | int] = {
         "dkron.job": run.job,
-        "dkron.run_id": str(run.group),
+        "dkron.run_id": str(run.run_id),
         "dkron.trigger": first.trigger.value,
         "dkron.state": state,
     }

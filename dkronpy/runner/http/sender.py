@@ -121,7 +121,7 @@ class HttpSender:
         """Return the status, and as much of the body as `expectBody` needs."""
         session = self._session or self._open_session()
         tls = await _get_tls_context(config) or https_context()  # A proxy may need it, even if the server doesn't.
-        webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.group)
+        webhook_id = build_webhook_id(dispatch.job, dispatch.env.get(JOB_CREATED_VARIABLE, ""), dispatch.run_id)
         request = build_request(config)
         body = bytearray()
 

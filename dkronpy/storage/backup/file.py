@@ -17,8 +17,7 @@ from typing import Final, Self
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.util.files.kinds import BACKUP_PREFIX, GZIP_MAGIC, ZSTD_MAGIC, is_backup_start, kind_of_bytes
 

@@ -2,7 +2,7 @@
 
 Servers may keep writing. So the store is listed page by page, then a marker is written, and a watch from the first page
 on supplies all changes up to the marker. The history is read afterwards, without the executions that a restored cluster
-would schedule or start again. A `group` is the id of a run."""
+would schedule or start again. A `run_id` is the id of a run."""
 
 import uuid
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -14,9 +14,8 @@ from dkronpy import __version__
 from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, Cursor
-from dkronpy.core.model.runs.execution import Execution, OutputChunk, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk, Trigger
 from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.planner.starting.backfills import backfill_progress
@@ -209,7 +208,7 @@ class _BackupSnapshot:
         self.states: dict[str, JobState] = {}
         self.in_flight: dict[ExecutionKey, Execution] = {}
         self.backfills: dict[str, Backfill] = {}
-        self.groups: set[tuple[str, int]] = set()
+        self.run_ids: set[tuple[str, int]] = set()
         """The runs that are in flight or requested. A restored cluster decides their further attempts again."""
         self.former_names: list[str] = []
         """The old names of renamed jobs whose history has not yet moved completely."""
@@ -229,9 +228,9 @@ class _BackupSnapshot:
                 case "backfills":
                     self.backfills[name] = keys.backfill.decode(value)
                 case "triggers":
-                    self.groups.add((name, int(rest)))
+                    self.run_ids.add((name, int(rest)))
                 case "runs":
-                    self.groups.add((name, int(rest)))
+                    self.run_ids.add((name, int(rest)))
                     self.in_flight |= {execution.key: execution for execution in keys.run.decode(value).unpack()}
                 case _:
                     continue
@@ -241,10 +240,10 @@ class _BackupSnapshot:
         stored = self.in_flight.get(execution.key)
         if stored is not None:
             return stored.state.is_final
-        if execution.group > self.cursor.time and self._is_of_later_job(execution):
+        if execution.run_id > self.cursor.time and self._is_of_later_job(execution):
             return False
-        fire = execution.fire if execution.reported else execution.group  # an external run's group is not its fire
-        if not self.groups.isdisjoint({(execution.job, execution.group), (execution.job, fire)}):
+        fire = execution.fire if execution.reported else execution.run_id  # an external run's group is not its fire
+        if not self.run_ids.isdisjoint({(execution.job, execution.run_id), (execution.job, fire)}):
             return False
         if execution.trigger is Trigger.BACKFILL:
             return not self._is_backfill_pending(execution)

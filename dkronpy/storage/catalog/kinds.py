@@ -13,8 +13,7 @@ from urllib.parse import quote, unquote
 import msgspec
 
 from dkronpy.core.model.auth.audit import ObjectKind
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import execution_id, parse_execution_id
+from dkronpy.core.model.runs.execution import ExecutionKey, parse_execution_id
 from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.differences import FieldValues
 from dkronpy.core.values.units import TimeNs
@@ -218,15 +217,14 @@ class ExecutionKind[Record](RecordKind[ExecutionKey, Record]):
     """A kind with keys of the form `KIND/JOB/EXECUTION`."""
 
     def __call__(self, execution: ExecutionKey) -> str:
-        job, group, attempt, node = execution
-        return f"{self._path}/{job}/{execution_id(group, attempt, node)}"
+        return f"{self._path}/{execution.job}/{execution.id}"
 
     def key(self, id: ExecutionKey) -> str:
         return self(id)
 
     def id(self, name: str, rest: str) -> ExecutionKey:
-        group, attempt, node = parse_execution_id(rest)
-        return name, group, attempt, node
+        run_id, attempt, node = parse_execution_id(rest)
+        return ExecutionKey(name, run_id, attempt, node)
 
 
 AnyKind = RecordKind[Any, Any]

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 
 
 class OutputFeed:

@@ -22,7 +22,7 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import MirrorTables
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
-_STATUS_FIELDS: Final = ("status", "status_group", "status_time", "status_for_past", "check")
+_STATUS_FIELDS: Final = ("status", "status_run_id", "status_time", "status_for_past", "check")
 _ALERT_FIELDS: Final = ("outage", "flapping", "told", "pace", *_STATUS_FIELDS)
 """Without these, an incident that was opened since the snapshot would never be closed, and a closed one would return.
 Counters stay as they are in the snapshot, like the history."""
@@ -47,12 +47,12 @@ class StoreRollback:
         self._renames = mirror.past_renames
         unfinished = mirror.renames_in(RenameStage.RECORDS).values()
         self._runs = {
-            (_renamed(name, unfinished, Rename.name), group): _renamed(run.value, unfinished, Rename.run)
-            for (name, group), run in mirror.run_records.items()
+            (_renamed(name, unfinished, Rename.name), run_id): _renamed(run.value, unfinished, Rename.run)
+            for (name, run_id), run in mirror.run_records.items()
         }
         self._triggers = {
-            (_renamed(name, unfinished, Rename.name), group): _renamed(trigger.value, unfinished, Rename.trigger)
-            for (name, group), trigger in mirror.triggers.items()
+            (_renamed(name, unfinished, Rename.name), run_id): _renamed(trigger.value, unfinished, Rename.trigger)
+            for (name, run_id), trigger in mirror.triggers.items()
         }
 
     def plan_repairs(self) -> Iterator[Sequence[Operation]]:
@@ -95,18 +95,18 @@ class StoreRollback:
         that were made after the restore stay."""
         keys = self._keys
         runs = self._mirror.run_records.copy()
-        for (last_name, group), last_run in self._runs.items():
+        for (last_name, run_id), last_run in self._runs.items():
             name = _find_restored_name(last_name, reversals)
             run = _renamed(last_run, reversals, Rename.run)
-            stored = runs.pop((name, group), None)
+            stored = runs.pop((name, run_id), None)
             if self._is_same_job(name, last_name) if stored is None else stored.value != run:
-                yield Put(keys.run(name, group), encode(run))
+                yield Put(keys.run(name, run_id), encode(run))
         triggers = self._mirror.triggers.copy()
-        for (last_name, group), trigger in self._triggers.items():
+        for (last_name, run_id), trigger in self._triggers.items():
             name = _find_restored_name(last_name, reversals)
-            if triggers.pop((name, group), None) is None and self._is_same_job(name, last_name):
-                yield Put(keys.trigger(name, group), encode(_renamed(trigger, reversals, Rename.trigger)))
-        yield from (Delete(keys.run(name, group)) for name, group in runs if group <= self._known_until)
+            if triggers.pop((name, run_id), None) is None and self._is_same_job(name, last_name):
+                yield Put(keys.trigger(name, run_id), encode(_renamed(trigger, reversals, Rename.trigger)))
+        yield from (Delete(keys.run(name, run_id)) for name, run_id in runs if run_id <= self._known_until)
         yield from (Delete(keys.trigger(*id)) for id, one in triggers.items() if one.value.since <= self._known_until)
 
     # ---- The progress of jobs.

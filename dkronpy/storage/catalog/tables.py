@@ -13,10 +13,9 @@ from dkronpy.core.model.deleted_job import DeletedJob, trash_name
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord, TriggerRecord
 from dkronpy.core.model.references import Reference, find_references, may_have_references
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.core.model.shared_values import with_shared_values
 from dkronpy.core.options import executors
 from dkronpy.core.planner.definitions.teams import Teams
@@ -209,8 +208,8 @@ class MirrorTables:
             key = self.keys.kinds[name].key
             for id, record in table.items():
                 table[id] = msgspec.structs.replace(record, revision=revision_of(key(id)))
-        for (job, group), run in self.run_records.items():
-            self._set_executions(job, str(group), run, run)
+        for (job, run_id), run in self.run_records.items():
+            self._set_executions(job, str(run_id), run, run)
         for (job, id), link in self.table(self.keys.link).items():
             self.links[job][id] = link
 

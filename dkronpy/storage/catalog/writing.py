@@ -341,7 +341,7 @@ class Writer:
         puts = [Put(self._keys.edit(newest.name, edit.since), encode(edit)) for edit in edits]
         return [Put(self._keys.job(newest.name), encode(newest)), *puts]
 
-    def _free_group(self, job: str, preferred: int, stride: int = 1) -> int:
+    def _free_run_id(self, job: str, preferred: int, stride: int = 1) -> int:
         """Return the first run id from `preferred` on that no run and no run request of the job has."""
         while (job, preferred) in self._mirror.run_records or (job, preferred) in self._mirror.triggers:
             preferred += stride

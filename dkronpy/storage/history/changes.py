@@ -10,8 +10,7 @@ from itertools import batched
 import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
@@ -92,27 +91,27 @@ class MoveRuns(msgspec.Struct, frozen=True, tag="move"):
             extents = await tables.extents(key, 0, last.end)
             for batch in batched(extents, _PIECES_PER_COPY, strict=False):
                 pieces = await tables.pieces(key, batch[0].start, batch[-1].end)
-                chunks = [OutputChunk(self.job, *key[1:], *piece) for piece in pieces]
+                chunks = [OutputChunk(*key.with_job(self.job), *piece) for piece in pieces]
                 await store_chunks(tables, chunks, lambda _: MAX_OUTPUT_LIMIT_BYTES)
         moved = [
             msgspec.structs.replace(one, job=self.job) for one in (await tables.get_executions(self.keys)).values()
         ]
-        existing = await tables.get_executions([(self.job, *key[1:]) for key in self.keys])
+        existing = await tables.get_executions([key.with_job(self.job) for key in self.keys])
         await tables.put([execution for execution in moved if execution.key not in existing])
         await tables.remove(self.keys)
-        await tables.drop_merge_limits({key[0] for key in self.keys})
+        await tables.drop_merge_limits({key.job for key in self.keys})
 
 
 class MergeFires(msgspec.Struct, frozen=True, tag="merge"):
-    """Merges the records of skipped or missed fires with their neighbours. `groups` are their run ids, oldest first."""
+    """Merges the records of skipped or missed fires with their neighbours. `run_ids` are sorted, oldest first."""
 
     job: str
-    groups: Sequence[int]
+    run_ids: Sequence[int] = msgspec.field(name="groups")
 
     async def apply(self, tables: Tables) -> None:
-        for group in self.groups:
-            await tables.set_merge_limit(self.job, group)
-            await merge_neighbours(tables, self.job, group, group)
+        for run_id in self.run_ids:
+            await tables.set_merge_limit(self.job, run_id)
+            await merge_neighbours(tables, self.job, run_id, run_id)
 
 
 class WriteStatistics(msgspec.Struct, frozen=True, tag="figures"):

@@ -1,6 +1,6 @@
 """Defines `History`, the interface of the database of finished executions, their output and the audit log.
 
-An execution is one attempt of a job's run on one node. Its `group` identifies the run, and is a time in nanoseconds,
+An execution is one attempt of a job's run on one node. Its `run_id` identifies the run, and is a time in nanoseconds,
 usually the time at which the run was due. A fire that was skipped or missed is also recorded as an execution."""
 
 import binascii
@@ -14,8 +14,7 @@ from typing import Annotated, Final
 import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
 from dkronpy.storage.history.text import Needle
@@ -76,7 +75,7 @@ _Int64 = Annotated[int, msgspec.Meta(ge=-(1 << 63), le=(1 << 63) - 1)]
 class PagePosition(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """A position in the order of a query: group and attempt descending, then node and job ascending."""
 
-    group: _Int64
+    run_id: _Int64
     attempt: _Int64
     node: str
     job: str
@@ -87,7 +86,7 @@ _decoder = msgspec.msgpack.Decoder(PagePosition)
 
 def encode_cursor(execution: Execution) -> str:
     """Return the URL-safe cursor that continues after `execution`."""
-    return encode_position(PagePosition(execution.group, execution.attempt, execution.node, execution.job))
+    return encode_position(PagePosition(execution.run_id, execution.attempt, execution.node, execution.job))
 
 
 def encode_position(position: PagePosition) -> str:
@@ -136,12 +135,12 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
     """Selects the executions for which every condition holds. None matches all. The results are ordered by group and
     attempt, newest first, then by node and job.
 
-    `jobs` is a set of job names. `since` and `until` are inclusive limits for `group`. `exit_codes`,
+    `jobs` is a set of job names. `since` and `until` are inclusive limits for `run_id`. `exit_codes`,
     `min_start_delay` and `only_triggered` are hints from `search.py`: only a history with an index for them uses them.
     The last one says that plain fires of a schedule are not wanted."""
 
     job: str | None = None
-    group: int | None = None
+    run_id: int | None = None
     states: frozenset[ExecutionState] | None = None
     node: str | None = None
     since: TimeNs | None = None
@@ -155,11 +154,11 @@ class ExecutionQuery(msgspec.Struct, frozen=True):
         return (
             (self.job is None or execution.job == self.job)
             and (self.jobs is None or execution.job in self.jobs)
-            and (self.group is None or execution.group == self.group)
+            and (self.run_id is None or execution.run_id == self.run_id)
             and (self.states is None or execution.state in self.states)
             and (self.node is None or execution.node == self.node)
-            and (self.since is None or execution.group >= self.since)
-            and (self.until is None or execution.group <= self.until)
+            and (self.since is None or execution.run_id >= self.since)
+            and (self.until is None or execution.run_id <= self.until)
         )
 
 
@@ -301,7 +300,7 @@ class History(ABC):
         await self.write([], [chunk])
 
     @abstractmethod
-    async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None: ...
+    async def get(self, job: str, run_id: int, attempt: int, node: str) -> Execution | None: ...
 
     @abstractmethod
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
@@ -336,7 +335,7 @@ class History(ABC):
 
     @abstractmethod
     async def read_output(
-        self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
+        self, job: str, run_id: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         """Return up to `limit` bytes from `offset` on. A negative offset counts from the end."""
 
@@ -345,7 +344,7 @@ class History(ABC):
         """Return the last `tail` bytes of each execution's output."""
 
     @abstractmethod
-    async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
+    async def replace_output(self, job: str, run_id: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
         """Replace an output of `size` bytes by `text`. The text appears at the offset `size`, as if all earlier bytes
         had been dropped. Output that arrives later, or again, is ignored.
 

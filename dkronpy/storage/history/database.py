@@ -12,8 +12,7 @@ from typing import Any
 import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk
 from dkronpy.core.model.runs.files import archive_key, is_archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
@@ -217,7 +216,7 @@ async def _read_by_job(
         position = after if job == after.job else None
         page += await tables.read_page(msgspec.structs.replace(query, job=job), position, _SCANNED_PER_PAGE - len(page))
         if len(page) == _SCANNED_PER_PAGE:
-            return page, PagePosition(page[-1].group, page[-1].attempt, page[-1].node, job)
+            return page, PagePosition(page[-1].run_id, page[-1].attempt, page[-1].node, job)
         job = await tables.next_job(job)
     return page, None if job is None else PagePosition(MAX_INT64, MAX_INT64, "", job)
 
@@ -262,8 +261,8 @@ class DatabaseHistory(History):
         await self._submit_write(executions, chunks)
         self._pruner.mark_changed([execution.job for execution in executions])
 
-    async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
-        key = (job, group, attempt, node)
+    async def get(self, job: str, run_id: int, attempt: int, node: str) -> Execution | None:
+        key = ExecutionKey(job, run_id, attempt, node)
         return (await self._read(lambda tables: tables.get_executions([key]))).get(key)
 
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
@@ -304,19 +303,19 @@ class DatabaseHistory(History):
         return await self._read(lambda tables: tables.count(query))
 
     async def read_output(
-        self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
+        self, job: str, run_id: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
-        key = (job, group, attempt, node)
+        key = ExecutionKey(job, run_id, attempt, node)
         return await self._read(
             lambda tables: read_output(tables, key, offset, limit, limit_of(key, self.output_limit))
         )
 
     async def read_tails(self, keys: Collection[ExecutionKey], *, tail: int) -> dict[ExecutionKey, StoredOutput]:
-        lengths = {key: min(tail, self.output_limit(key[0])) for key in keys}
+        lengths = {key: min(tail, self.output_limit(key.job)) for key in keys}
         return await self._read(lambda tables: read_tails(tables, lengths))
 
-    async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
-        await self._apply_changes([changes.ReplaceOutput((job, group, attempt, node), text, size)])
+    async def replace_output(self, job: str, run_id: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
+        await self._apply_changes([changes.ReplaceOutput(ExecutionKey(job, run_id, attempt, node), text, size)])
 
     async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         dates = recent_dates(days, today)
@@ -351,14 +350,14 @@ class DatabaseHistory(History):
         if len(keys) == _MAX_JOINT_DELETIONS:
             await super().delete_many(jobs)
             return
-        with_later_runs = {job: jobs[job] for job, group, _, _ in keys if group > jobs[job]}
+        with_later_runs = {job: jobs[job] for job, run_id, _, _ in keys if run_id > jobs[job]}
         await super().delete_many(with_later_runs)
         if with_statistics:
             await self._apply_changes([changes.DeleteStatistics(job, jobs[job]) for job in with_statistics])
-        keys = sorted(key for key in keys if key[0] not in with_later_runs)
+        keys = sorted(key for key in keys if key.job not in with_later_runs)
         for start in range(0, len(keys), _EXECUTIONS_PER_TRANSACTION):
             await self._apply_changes([changes.RemoveRuns(keys[start : start + _EXECUTIONS_PER_TRANSACTION])])
-        deleted = Counter(key[0] for key in keys)
+        deleted = Counter(key.job for key in keys)
         for job in jobs:
             self._pruner.mark_emptied(job, deleted[job])
 

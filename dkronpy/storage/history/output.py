@@ -4,9 +4,8 @@ or leave gaps. Of a long output, only the *head* (see `head_bytes`) and the last
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES, head_bytes
-from dkronpy.core.model.runs.execution import OutputChunk
+from dkronpy.core.model.runs.execution import ExecutionKey, OutputChunk
 from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.storage.history.contract import OutputLimit, StoredOutput
 from dkronpy.storage.history.tables import Piece, Tables
@@ -94,7 +93,7 @@ _MAX_APPENDED_PIECE_BYTES = 16_384
 
 def limit_of(key: ExecutionKey, limit: OutputLimit) -> int:
     """Return how many last bytes are kept under a key. An archive of files is never cut."""
-    return MAX_OUTPUT_LIMIT_BYTES if is_archive_key(key) else limit(key[0])
+    return MAX_OUTPUT_LIMIT_BYTES if is_archive_key(key) else limit(key.job)
 
 
 async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: OutputLimit) -> None:

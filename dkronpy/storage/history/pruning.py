@@ -11,8 +11,8 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.cut_output import head_bytes
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.changes import ApplyChanges, HistoryChange, MergeFires, RemoveRuns
 from dkronpy.storage.history.contract import NO_OVERRIDES, RetentionByJob, RetentionPolicy
@@ -174,23 +174,23 @@ class Pruner:
 
 
 class _Surplus(NamedTuple):
-    """The executions of a job to delete, and the groups of its skipped or missed fires to merge. Unless `is_complete`,
+    """The executions of a job to delete, and the run ids of its skipped or missed fires to merge. Unless `is_complete`,
     the job has to be checked again afterwards. No execution that stays becomes too old before `next_expiry`."""
 
     job: str
     keys: Sequence[ExecutionKey]
-    groups: Sequence[int] = ()
+    run_ids: Sequence[int] = ()
     is_complete: bool = False
     next_expiry: TimeNs | None = None
 
     @property
     def cost(self) -> int:
-        return max(len(self.keys) + len(self.groups), 1)
+        return max(len(self.keys) + len(self.run_ids), 1)
 
 
 def _to_changes(found: Sequence[_Surplus]) -> list[HistoryChange]:
     keys = [key for surplus in found for key in surplus.keys]
-    merges = [MergeFires(surplus.job, surplus.groups) for surplus in found if surplus.groups]
+    merges = [MergeFires(surplus.job, surplus.run_ids) for surplus in found if surplus.run_ids]
     return [RemoveRuns(keys), *merges] if keys else [*merges]
 
 
@@ -222,17 +222,17 @@ async def _find_surplus(
     if keys:
         return _Surplus(job, keys[:limit])
     for count, counted, deleted in count_limits(policy):
-        if (group := await tables.nth_group(job, counted, count)) is not None:
-            keys += await tables.oldest_keys(job, deleted, group, limit)
+        if (run_id := await tables.nth_run_id(job, counted, count)) is not None:
+            keys += await tables.oldest_keys(job, deleted, run_id, limit)
     if policy.size is not None:
         if keys:
             return _Surplus(job, keys[:limit])
         kept_bytes = policy.output + head_bytes(policy.output)
-        if (group := await tables.newest_group_over_size(job, policy.size, kept_bytes)) is not None:
-            keys = await tables.oldest_keys(job, RAN_STATES, group, limit)
-    unmerged = await tables.unmerged_groups(job, merge_limit)
-    groups = unmerged[: max(len(unmerged) - policy.count, 0)]
-    if len(keys) + len(groups) >= limit:
-        return _Surplus(job, keys[:limit], groups[: max(limit - len(keys), 0)])
+        if (run_id := await tables.newest_run_over_size(job, policy.size, kept_bytes)) is not None:
+            keys = await tables.oldest_keys(job, RAN_STATES, run_id, limit)
+    unmerged = await tables.unmerged_run_ids(job, merge_limit)
+    run_ids = unmerged[: max(len(unmerged) - policy.count, 0)]
+    if len(keys) + len(run_ids) >= limit:
+        return _Surplus(job, keys[:limit], run_ids[: max(limit - len(keys), 0)])
     ends = [first + age for age, states in ages if (first := await tables.first_end(job, states)) is not None]
-    return _Surplus(job, keys, groups, is_complete=True, next_expiry=min(ends, default=None))
+    return _Surplus(job, keys, run_ids, is_complete=True, next_expiry=min(ends, default=None))

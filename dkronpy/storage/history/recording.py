@@ -1,12 +1,11 @@
 """Writes and deletes executions in a history's database, by the rules in `rules.py`.
 
 A fire that was skipped or missed has a record too. To save space, old records of that kind are merged with their
-neighbours. A job's merge limit is the newest run id (`group`) up to which that is done."""
+neighbours. A job's merge limit is the newest run id (`run_id`) up to which that is done."""
 
 from collections.abc import Sequence
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.storage.history.rules import covers, day_contribution, merge_records, should_keep_stored
 from dkronpy.storage.history.tables import DayChange, Tables
 
@@ -32,16 +31,16 @@ async def write_executions(tables: Tables, executions: Sequence[Execution]) -> N
         old = stored.get(new.key)
         if old is not None and should_keep_stored(old, new):
             continue
-        if not new.state.may_have_run and new.group <= merge_limits.get(new.job, -1):
+        if not new.state.may_have_run and new.run_id <= merge_limits.get(new.job, -1):
             # Merging reads the neighbours from the database, so the pending changes must be written first.
             await tables.put(list(changed.values()), days)
             changed.clear()
             days.clear()
-            previous = None if old else await tables.previous(new.job, new.state, new.group)
+            previous = None if old else await tables.previous(new.job, new.state, new.run_id)
             if previous is not None and covers(previous, new):
                 continue
             await tables.put([new], _day_changes(old, new))
-            await merge_neighbours(tables, new.job, new.group, merge_limits[new.job])
+            await merge_neighbours(tables, new.job, new.run_id, merge_limits[new.job])
             stored = await tables.get_executions({execution.key for execution in executions})
             continue
         days += _day_changes(old, new)
@@ -65,19 +64,19 @@ async def remove_executions(tables: Tables, keys: Sequence[ExecutionKey]) -> Non
     if not keys:
         return
     await tables.remove(keys)
-    merge_limits = await tables.merge_limits({key[0] for key in keys})
-    for job, group in dict.fromkeys(key[:2] for key in keys):
-        if group <= merge_limits.get(job, -1):
-            await merge_neighbours(tables, job, group, merge_limits[job])
+    merge_limits = await tables.merge_limits({key.job for key in keys})
+    for job, run_id in dict.fromkeys(key.run_key for key in keys):
+        if run_id <= merge_limits.get(job, -1):
+            await merge_neighbours(tables, job, run_id, merge_limits[job])
     if merge_limits:
         await tables.drop_merge_limits(merge_limits)
 
 
-async def merge_neighbours(tables: Tables, job: str, group: int, merge_limit: int) -> None:
-    """Merge the records before, at and after `group` if they are fires that did not run for the same reason."""
+async def merge_neighbours(tables: Tables, job: str, run_id: int, merge_limit: int) -> None:
+    """Merge the records before, at and after `run_id` if they are fires that did not run for the same reason."""
     older: Execution | None = None
-    for newer in await tables.neighbours(job, group):
-        combined = merge_records(older, newer) if older and newer.group <= merge_limit else None
+    for newer in await tables.neighbours(job, run_id):
+        combined = merge_records(older, newer) if older and newer.run_id <= merge_limit else None
         if combined:
             await tables.put([combined])
             await tables.remove([newer.key])

@@ -1,6 +1,6 @@
 """The rules that all history backends share: which record replaces another, and what is counted, kept and merged.
 
-An execution's `group` is the id of its run, and also a time. Fires that were skipped or missed have records too, and
+An execution's `run_id` is the id of its run, and also a time. Fires that were skipped or missed have records too, and
 consecutive records of that kind can be merged into one."""
 
 from collections import Counter
@@ -30,13 +30,13 @@ _MAX_SPLIT_JOBS = 30
 """A query for up to this many jobs is split into one query per job."""
 
 
-def group_bounds(query: ExecutionQuery) -> tuple[int, int]:
+def run_id_bounds(query: ExecutionQuery) -> tuple[int, int]:
     """Return the first and last group that the query allows, as int64. If it allows none, first > last."""
     since = MIN_INT64 if query.since is None else query.since
     until = MAX_INT64 if query.until is None else query.until
-    if query.group is not None:
-        since = max(since, query.group)
-        until = min(until, query.group)
+    if query.run_id is not None:
+        since = max(since, query.run_id)
+        until = min(until, query.run_id)
     if since > MAX_INT64 or until < MIN_INT64:
         return 1, 0
     return max(since, MIN_INT64), min(until, MAX_INT64)
@@ -52,7 +52,7 @@ def split_by_job(query: ExecutionQuery) -> list[ExecutionQuery]:
 
 def newest_first(execution: Execution | PagePosition) -> tuple[int, int, str, str]:
     """Return the sort key that gives executions and cursors the order of a query's results."""
-    return (-execution.group, -execution.attempt, execution.node, execution.job)
+    return (-execution.run_id, -execution.attempt, execution.node, execution.job)
 
 
 def should_keep_stored(old: Execution, new: Execution) -> bool:
@@ -79,12 +79,12 @@ def end_time(execution: Execution) -> TimeNs | None:
     """Return the time from which a record's age is measured, or None if the record is not final."""
     if not execution.state.is_final:
         return None
-    return execution.finished or execution.decided or execution.group
+    return execution.finished or execution.decided or execution.run_id
 
 
 def is_deleted_until(execution: Execution, until: TimeNs) -> bool:
     """Return whether `History.delete` with this `until` deletes the execution."""
-    return execution.group <= until or (
+    return execution.run_id <= until or (
         execution.state is ExecutionState.SKIPPED and (end_time(execution) or until) < until
     )
 
@@ -128,7 +128,7 @@ def covers(record: Execution, execution: Execution) -> bool:
     return (
         record.count > 1
         and _can_merge(record, execution)
-        and record.group <= execution.group
+        and record.run_id <= execution.run_id
         and _last_fire(execution) <= record.last
     )
 
@@ -139,7 +139,7 @@ def merge_records(older: Execution, newer: Execution) -> Execution | None:
         return None
     return Execution(
         job=older.job,
-        group=older.group,
+        run_id=older.run_id,
         attempt=older.attempt,
         node=older.node,
         state=older.state,
@@ -180,7 +180,7 @@ def _shadow_skip_reason(record: Execution) -> str:
 
 
 def _last_fire(execution: Execution) -> int:
-    return max(execution.last, execution.group)
+    return max(execution.last, execution.run_id)
 
 
 def max_age(execution: Execution, retention: RetentionPolicy) -> DurationNs | None:
@@ -211,25 +211,25 @@ def select_for_deletion(records: Sequence[Execution], retention: RetentionPolicy
             kept.append(record)
     to_delete = sorted(expired, key=lambda record: end_time(record) or 0)
 
-    def delete_up_to(group: int, states: Sequence[ExecutionState]) -> None:
-        to_delete.extend(record for record in kept if record.state in states and record.group <= group)
-        kept[:] = [record for record in kept if record.state not in states or record.group > group]
+    def delete_up_to(run_id: int, states: Sequence[ExecutionState]) -> None:
+        to_delete.extend(record for record in kept if record.state in states and record.run_id <= run_id)
+        kept[:] = [record for record in kept if record.state not in states or record.run_id > run_id]
 
     for count, counted_states, deleted_states in count_limits(retention):
-        groups = sorted({record.group for record in kept if record.state in counted_states}, reverse=True)
-        if len(groups) > count:
-            delete_up_to(groups[count], deleted_states)
+        run_ids = sorted({record.run_id for record in kept if record.state in counted_states}, reverse=True)
+        if len(run_ids) > count:
+            delete_up_to(run_ids[count], deleted_states)
     if retention.size is not None:
         sizes: Counter[int] = Counter()
         for record in kept:
             if record.output_size > 0:
-                sizes[record.group] += min(record.output_size, retention.output + head_bytes(retention.output))
+                sizes[record.run_id] += min(record.output_size, retention.output + head_bytes(retention.output))
         total = 0
-        for rank, group in enumerate(sorted(sizes, reverse=True)):
-            total += sizes[group]
+        for rank, run_id in enumerate(sorted(sizes, reverse=True)):
+            total += sizes[run_id]
             # The newest run with output is always kept.
             if rank and total > retention.size:
-                delete_up_to(group, RAN_STATES)
+                delete_up_to(run_id, RAN_STATES)
                 break
     return to_delete
 

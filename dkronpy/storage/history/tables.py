@@ -1,14 +1,13 @@
 """Defines `Tables`, the operations that a history needs from a database. The logic on top of them is the same for all
 databases, and is in `recording.py`, `output.py` and `pruning.py`.
 
-A `group` is the id of a run, and also a time."""
+A `run_id` is the id of a run, and also a time."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import SCAN_PAGE_EXECUTIONS, AuditLog, DayCount, ExecutionQuery, PagePosition
@@ -92,7 +91,7 @@ class Tables(ABC):
         of the last scanned execution, which is None at the end."""
         page = await self.read_page(query, after, SCAN_PAGE_EXECUTIONS)
         last = page[-1] if len(page) == SCAN_PAGE_EXECUTIONS else None
-        return page, None if last is None else PagePosition(last.group, last.attempt, last.node, last.job)
+        return page, None if last is None else PagePosition(last.run_id, last.attempt, last.node, last.job)
 
     async def update_text_index(self, progress: IndexProgress) -> tuple[IndexProgress, bool]:
         """Implement `History.update_text_index`. Return the new progress, and whether more outputs remain."""
@@ -102,12 +101,13 @@ class Tables(ABC):
     async def count(self, query: ExecutionQuery) -> int: ...
 
     @abstractmethod
-    async def neighbours(self, job: str, group: int) -> list[Execution]:
-        """Return up to three executions of the job: the last before `group`, one in `group`, and the first after it."""
+    async def neighbours(self, job: str, run_id: int) -> list[Execution]:
+        """Return up to three executions of the job: the last before `run_id`, one in `run_id`, and the first after
+        it."""
 
     @abstractmethod
-    async def previous(self, job: str, state: ExecutionState, group: int) -> Execution | None:
-        """Return the job's newest execution in `state` before `group`."""
+    async def previous(self, job: str, state: ExecutionState, run_id: int) -> Execution | None:
+        """Return the job's newest execution in `state` before `run_id`."""
 
     # ---- output
 
@@ -176,7 +176,7 @@ class Tables(ABC):
         """Return the merge limits of these jobs. Jobs without a merge limit are left out."""
 
     @abstractmethod
-    async def set_merge_limit(self, job: str, group: int) -> None: ...
+    async def set_merge_limit(self, job: str, run_id: int) -> None: ...
 
     @abstractmethod
     async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
@@ -204,8 +204,8 @@ class Tables(ABC):
         """Return the first job with executions whose name comes after `after`."""
 
     @abstractmethod
-    async def nth_group(self, job: str, states: States, number: int) -> int | None:
-        """Return the group that has `number` newer groups, counting only groups with an execution in `states`."""
+    async def nth_run_id(self, job: str, states: States, number: int) -> int | None:
+        """Return the group that has `number` newer run ids, counting only run ids with an execution in `states`."""
 
     @abstractmethod
     async def oldest_keys(self, job: str, states: States | None, until: int, limit: int) -> list[ExecutionKey]:
@@ -220,13 +220,13 @@ class Tables(ABC):
         """Return the time at which the first execution in `states` ended."""
 
     @abstractmethod
-    async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
-        """Return the newest group that no longer fits: its output and that of all newer groups exceed `size` bytes,
+    async def newest_run_over_size(self, job: str, size: int, limit: int) -> int | None:
+        """Return the newest group that no longer fits: its output and that of all newer run ids exceed `size` bytes,
         counting at most `limit` for each execution, and all files. The newest group with output always fits."""
 
     @abstractmethod
-    async def unmerged_groups(self, job: str, above: int) -> list[int]:
-        """Return the job's groups > `above` with skipped or missed fires, oldest first."""
+    async def unmerged_run_ids(self, job: str, above: int) -> list[int]:
+        """Return the job's run ids > `above` with skipped or missed fires, oldest first."""
 
 
 type Work[T] = Callable[[Tables], Coroutine[Any, Any, T]]

@@ -10,7 +10,7 @@ from dkronpy.client import Client
 from dkronpy.cluster.dialling import identity
 from dkronpy.cluster.rpc.channel import message_stream
 from dkronpy.core.model.nodes.messages import ArchiveRequest, ArchiveResponse, DispatchBatch, Inventory
-from dkronpy.core.model.runs.execution import Archive
+from dkronpy.core.model.runs.execution import Archive, ExecutionKey
 from dkronpy.core.model.runs.files import FileEntry, encode_index
 from tests.cluster.node.test_dialling import KEY, dkron, issue, member
 from tests.support import forked
@@ -61,7 +61,7 @@ async def test_an_agent_gets_no_files_but_those_of_its_own_parents(server, tmp_p
         await asyncio.to_thread(server.job, "own", "true", tags={"node": "thief"}, wait_for_target="1m")
         await asyncio.to_thread(server.run, "own")
         own = (await next_of(received, DispatchBatch)).orders[0].key
-        made_up = "load", server.executions("load")[0]["group"], 1, "thief"
+        made_up = ExecutionKey("load", server.executions("load")[0]["group"], 1, "thief")
         for request in [
             ArchiveRequest(own, 0, parent=wanted, size=10),
             ArchiveRequest(made_up, 0, parent=wanted, size=10),

@@ -16,6 +16,7 @@ from dkronpy.cluster.dialling import identity
 from dkronpy.cluster.rpc.channel import ChannelError, message_stream
 from dkronpy.cluster.rpc.join_token import JoinError, JoinToken
 from dkronpy.core.model.nodes import messages
+from dkronpy.core.model.runs.execution import ExecutionKey
 from tests.support import forked
 from tests.support.agents.cluster import Cluster
 from tests.support.agents.dialling import MESSAGES_WITHOUT_RUNS, Branch, DeniedError, connect_as, list_reports
@@ -122,7 +123,7 @@ async def test_no_message_reaches_the_run_of_another_node(shared, tmp_path) -> N
     shared.job("payroll", f"echo real; until [ -e {tmp_path}/go ]; do sleep 0.1; done", tags={"node": "node1"})
     group = shared.run("payroll")
     await eventually(lambda: [one for one in shared.executions("payroll") if one["state"] == "running"])
-    victim, own = ("payroll", group, 1, "node1"), ("payroll", group, 1, "thief")
+    victim, own = ExecutionKey("payroll", group, 1, "node1"), ExecutionKey("payroll", group, 1, "thief")
 
     for forged in [*list_reports(victim, own), messages.AttachRejected(1 << 60)]:
         async with connect_as(tmp_path) as channel, message_stream(channel) as received:

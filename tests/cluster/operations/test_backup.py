@@ -83,7 +83,7 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     def groups() -> list[int]:
         return [run["group"] // SECOND for run in other.executions("tick")]
 
-    before = {line.execution.group // SECOND for line in read_backup(file) if isinstance(line, BackupExecution)}
+    before = {line.execution.run_id // SECOND for line in read_backup(file) if isinstance(line, BackupExecution)}
     until(lambda: len(groups()) >= len(before) + 5, 60, "the job runs on the restored server")
     found = groups()
     assert before <= set(found)

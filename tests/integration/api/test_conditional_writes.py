@@ -5,8 +5,8 @@ import asyncio
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.cli.jobs.apply.kinds import plan_change, write_change
 from dkronpy.client import Client, Conflict
+from dkronpy.features.documents.kinds import plan_change, write_change
 from dkronpy.util.files.documents import FileDocument
 from tests.integration.api.conftest import create, job, problem
 

@@ -113,7 +113,7 @@ async def test_a_trial_gets_the_newest_run_that_meets_its_condition(api: TestCli
     assert origin.chain is not None
     assert ([run.return_data for run in origin.parents], origin.chain.time, warnings) == ([{"x": "2"}], 2, [])
     origin, _ = await try_step(api, node, parent_job="", depends_on=[{"job": "a", "on": "failure"}])
-    assert [run.group for run in origin.parents] == [3]
+    assert [run.run_id for run in origin.parents] == [3]
 
 
 async def test_a_trial_gets_what_an_earlier_run_got(api: TestClient, node: ApiNode) -> None:

@@ -13,15 +13,9 @@ import pytest
 
 from dkronpy.cluster.node import runner_client
 from dkronpy.cluster.node.runner_client import RunnerClient
-from dkronpy.core.model.nodes.messages import (
-    Dispatch,
-    ExecutionEnded,
-    ExecutionKey,
-    ExecutionStarted,
-    ExecutionStatus,
-    OutputGrew,
-)
+from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted, ExecutionStatus, OutputGrew
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.runner.system import libc
 from tests.support import forked
 from tests.support.waiting import eventually, waiting

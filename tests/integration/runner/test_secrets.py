@@ -12,8 +12,8 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, OutputGrew
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support.outside.raw_server import raw_server, stall
 

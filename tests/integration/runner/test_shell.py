@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from tests.integration.runner.conftest import Agent, alive, fifo, release
 from tests.support.waiting import eventually
 
@@ -262,7 +262,7 @@ async def test_child_processes_have_the_grace_too(agent: Agent):
 
 
 async def test_killing_an_unknown_execution(agent: Agent):
-    assert not await agent.runner.kill(("job", 10**18, 1, "node"))
+    assert not await agent.runner.kill(ExecutionKey("job", 10**18, 1, "node"))
 
 
 async def test_an_execution_killed_before_its_start_never_starts(agent: Agent):

@@ -14,7 +14,7 @@ import pytest
 
 from dkronpy.cluster.node.runner_client import RunnerClient
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, OutputGrew
-from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionState
+from dkronpy.core.model.runs.execution import RECALLED_ERROR, ExecutionKey, ExecutionState
 from dkronpy.runner.journal import Journal, Spawned
 from dkronpy.runner.protocol import MAX_MESSAGE_BYTES, RunnerError
 from dkronpy.runner.spool import spool_name
@@ -282,7 +282,7 @@ async def test_a_torn_journal_loses_no_accepted_order(agent: Agent):
 
 
 async def test_output_of_acknowledged_executions_is_deleted_after_a_crash(agent: Agent):
-    directory = agent.spool / "out" / spool_name(("job", 1, 1, "gone"))
+    directory = agent.spool / "out" / spool_name(ExecutionKey("job", 1, 1, "gone"))
     directory.mkdir()
     (directory / "0").write_bytes(b"left")
     await agent.kill_runner()
@@ -338,7 +338,11 @@ async def until_refusing(agent: Agent) -> None:
 
 async def test_calls_fail_when_the_runner_is_gone(agent: Agent):
     await agent.kill_runner()
-    for call in (agent.runner.start([agent.order("true")]), agent.runner.kill(("a", 1, 1, "n")), agent.runner.ack([])):
+    for call in (
+        agent.runner.start([agent.order("true")]),
+        agent.runner.kill(ExecutionKey("a", 1, 1, "n")),
+        agent.runner.ack([]),
+    ):
         with pytest.raises(ConnectionError, match="the runner is gone"):
             await call
 

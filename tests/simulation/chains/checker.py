@@ -21,11 +21,13 @@ class ChainChecker:
         self.reruns = reruns
         self.runs: dict[Key, list[Execution]] = defaultdict(list)
         for execution in sorted(world.history.values(), key=lambda each: each.key):
-            self.runs[execution.job, execution.group].append(execution)
+            self.runs[execution.job, execution.run_id].append(execution)
         self.unexplained: dict[tuple[str, frozenset[Key]], list[Key]] = defaultdict(list)
         for key, (first, *_) in self.runs.items():
             if first.trigger == "parent":
-                self.unexplained[first.job, frozenset((run.job, run.group) for run in first.origin.parents)].append(key)
+                self.unexplained[first.job, frozenset((run.job, run.run_id) for run in first.origin.parents)].append(
+                    key
+                )
 
     def results(self, key: Key) -> dict[str, bool]:
         earlier = self.results(self.reruns[key]) if key in self.reruns else {}

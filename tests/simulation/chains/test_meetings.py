@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.model.nodes.messages import ExecutionEnded
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.core.values.units import HOUR, SECOND
 from tests.simulation.chains.test_cases import Chain
 from tests.simulation.chains.test_drawn_graphs import rerun
@@ -80,6 +80,10 @@ def test_the_data_of_200_nodes_reaches_500_dependents() -> None:
     world.settle()
     data = json.dumps("x" * 150)
     for node in world.nodes:
-        world._report(ExecutionEnded(("a", group, 1, node), ExecutionState.SUCCESS, world.now, world.now, 0, data=data))
+        world._report(
+            ExecutionEnded(
+                ExecutionKey("a", group, 1, node), ExecutionState.SUCCESS, world.now, world.now, 0, data=data
+            )
+        )
     world.settle()
     assert [len(record.origin.parents[0].return_data) for record in world.store.runs.values()] == [200] * 500

@@ -31,10 +31,10 @@ def test_each_step_follows_its_own_parent_through_failovers():
     world = start(1, faults=True, schedule="@every 1s")
     run(world, 40)
     quiet(world)
-    parents = {each.group: each.node for each in runs_of(world, "export")}
+    parents = {each.run_id: each.node for each in runs_of(world, "export")}
     steps = runs_of(world, "load")
     assert len({step.node for step in steps}) > 1
-    assert all(step.node == parents[step.origin.parents[0].group] for step in steps)
+    assert all(step.node == parents[step.origin.parents[0].run_id] for step in steps)
 
 
 def test_a_step_follows_a_parent_to_several_nodes():

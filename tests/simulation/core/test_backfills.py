@@ -71,7 +71,7 @@ def test_every_fire_runs_once_while_the_job_continues(seed: int) -> None:
         found = done(world, job.name)
         assert sorted(e.fire for e in found) == list(world.store.backfills[job.name].fires)
         assert all(
-            e.state.may_have_run and e.group > e.fire and e.origin is not None and e.origin.by == "ann" for e in found
+            e.state.may_have_run and e.run_id > e.fire and e.origin is not None and e.origin.by == "ann" for e in found
         )
         progress = world.store.states[job.name].backfill
         assert progress is not None

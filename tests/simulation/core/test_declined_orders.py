@@ -8,15 +8,15 @@ import pytest
 
 from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.job_state import JobStatus
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import Declined, Execution, ExecutionState
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import Declined, Execution, ExecutionKey, ExecutionState
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.placement.start_failures import (
     DEPRIORITIZATION_NS,
     FAILED_STARTS_THRESHOLD,
     FAILURE_MEMORY_NS,
 )
 from dkronpy.core.planner.plan import plan
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_missing_nodes import EACH_SECOND, Absences
@@ -60,7 +60,7 @@ class Declining(Absences):
             inventories = self.scheduler.inbox.inventories
             inventories[-1] = node.name, msgspec.structs.replace(inventories[-1][1], fault=NO_RUNNER)
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         step.dispatches = [each for each in step.dispatches if self._takes(each.dispatch.key)]
         super()._carry_out(step)
 
@@ -192,7 +192,7 @@ def test_a_kill_follows_a_retry_that_has_moved() -> None:
     world.advance(15 * SECOND)
     world.kill(planned.key, by="anna")
     world.advance(5 * SECOND)
-    assert world.history["job", first.group, 2, first.node].state is ExecutionState.KILLED
+    assert world.history[ExecutionKey("job", first.run_id, 2, first.node)].state is ExecutionState.KILLED
 
 
 def test_a_retry_that_must_stay_after_an_edit_does_not_replace_one_that_came_to_its_node() -> None:
@@ -203,7 +203,7 @@ def test_a_retry_that_must_stay_after_an_edit_does_not_replace_one_that_came_to_
     world.put(msgspec.structs.replace(world.store.jobs["job"], retry=RetryPolicy(initial=SECOND)))
     for attempt, fail_rate in ((2, 0), (1, 1)):
         world.fail_rate = fail_rate
-        world.nodes["n2"].running["job", group, attempt, "n2"] = world.now
+        world.nodes["n2"].running[ExecutionKey("job", group, attempt, "n2")] = world.now
         world.advance(3 * SECOND)
     assert not world.store.runs
     assert world.history["job", group, 2, "n2"].retry_of == "n1"

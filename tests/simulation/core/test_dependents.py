@@ -27,7 +27,7 @@ def child(name: str, dependency: Dependency) -> Job:
 
 def groups(world: World, name: str, *states: ExecutionState) -> dict[int, Execution]:
     """Return the job's executions by group, one for each run, optionally only those in these states."""
-    return {e.group: e for e in world.history.values() if e.job == name and (not states or e.state in states)}
+    return {e.run_id: e for e in world.history.values() if e.job == name and (not states or e.state in states)}
 
 
 def parents_of(execution: Execution) -> tuple[ParentRun, ...]:
@@ -40,14 +40,14 @@ def check_used_once(world: World, name: str, window: int, parents: int) -> None:
     """Check that each run has one run of every parent, that no parent's run is used twice, and that all lie within the
     window."""
     used = [run for execution in groups(world, name).values() for run in parents_of(execution)]
-    assert len({(run.job, run.group) for run in used}) == len(used), "a parent's run was used twice"
+    assert len({(run.job, run.run_id) for run in used}) == len(used), "a parent's run was used twice"
     for execution in groups(world, name).values():
         assert execution.trigger is Trigger.PARENT
         assert len({run.job for run in parents_of(execution)}) == parents
         ends = [run.at for run in parents_of(execution)]
         assert max(ends) - min(ends) <= window
     for parent in used:
-        ended = [e.finished or 0 for e in world.history.values() if (e.job, e.group) == (parent.job, parent.group)]
+        ended = [e.finished or 0 for e in world.history.values() if (e.job, e.run_id) == (parent.job, parent.run_id)]
         assert parent.at == max(ended)
 
 
@@ -89,10 +89,10 @@ def test_every_run_of_a_parent_counts_once_whatever_happens(seed: int) -> None:
     check_used_once(world, "near", NARROW, 2)
     assert 0 < len(groups(world, "near")) <= min(len(a), len(b))
     assert len(groups(world, "any")) == len(groups(world, "a", ExecutionState.FAILED)) + len(c)
-    assert {parents_of(e)[0].group for e in groups(world, "below").values()} == set(groups(world, "all"))
+    assert {parents_of(e)[0].run_id for e in groups(world, "below").values()} == set(groups(world, "all"))
     succeeded = {group for group, execution in c.items() if execution.state is ExecutionState.SUCCESS}
     for job in wide:
-        assert sorted(parents_of(e)[0].group for e in groups(world, job.name).values()) == sorted(succeeded)
+        assert sorted(parents_of(e)[0].run_id for e in groups(world, job.name).values()) == sorted(succeeded)
     assert not world.store.runs
     assert not world.store.triggers
 
@@ -144,7 +144,7 @@ def test_a_fault_at_every_step_changes_nothing(part: int) -> None:
         both = groups(world, "both", ExecutionState.SUCCESS)
         assert len(both) == 2, f"fault {at}"
         check_used_once(world, "both", EVER, 2)
-        assert {parents_of(e)[0].group for e in groups(world, "last", ExecutionState.SUCCESS).values()} == set(both)
+        assert {parents_of(e)[0].run_id for e in groups(world, "last", ExecutionState.SUCCESS).values()} == set(both)
         assert [found.job for found in world.store.states["both"].met] == ["a"]
         assert not world.store.runs
 

@@ -1,7 +1,7 @@
 """The history says who ended a run, or cancelled it while it waited."""
 
 from dkronpy.core.model.job import Concurrency, Job
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.values.units import SECOND
 from tests.simulation.world import World
 
@@ -27,7 +27,7 @@ def test_a_running_and_a_queued_run() -> None:
     world = _world(Concurrency.QUEUE)
     running, queued = world.trigger("job"), world.trigger("job")
     world.advance(SECOND)
-    for key in (("job", running, 1, "n1"), ("job", queued, 0, "")):
+    for key in (ExecutionKey("job", running, 1, "n1"), ExecutionKey("job", queued, 0, "")):
         world.kill(key, by="anna")
     assert (_ended(world, running).state, _ended(world, running).ended_by) == (ExecutionState.KILLED, "anna")
     assert (_ended(world, queued).state, _ended(world, queued).ended_by) == (ExecutionState.SKIPPED, "anna")
@@ -37,7 +37,7 @@ def test_a_trigger_for_later() -> None:
     world = _world(Concurrency.ALLOW)
     group = world.trigger("job", world.now + 60 * SECOND)
     world.advance(SECOND)
-    world.kill(("job", group, 0, ""), by="ben")
+    world.kill(ExecutionKey("job", group, 0, ""), by="ben")
     assert _ended(world, group).ended_by == "ben"
 
 
@@ -46,7 +46,7 @@ def test_the_next_leader_knows_it_too() -> None:
     group = world.trigger("job")
     world.advance(SECOND)
     world.crash()
-    world.kill(("job", group, 1, "n1"), by="anna")
+    world.kill(ExecutionKey("job", group, 1, "n1"), by="anna")
     world.take_lead()
     assert _ended(world, group).ended_by == "anna"
 

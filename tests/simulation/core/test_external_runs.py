@@ -10,7 +10,7 @@ import pytest
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -36,9 +36,9 @@ class Elsewhere(World):
             if any(e.reported == id for e in self.history.values()):
                 return new  # the API finds the run in the history
             before = [e for e in self.history.values() if e.job == name and e.fire <= int(started) + 2 * SECOND]
-            newest = max((e for e in before if e.trigger is Trigger.SCHEDULE), key=lambda e: e.group, default=None)
+            newest = max((e for e in before if e.trigger is Trigger.SCHEDULE), key=lambda e: e.run_id, default=None)
             if newest is not None and newest.reason == Reason.NO_REPORT and newest.count == 1:
-                new = msgspec.structs.replace(new, missed=newest.group)
+                new = msgspec.structs.replace(new, missed=newest.run_id)
         else:
             new = held.merge(new)
         self.store.reports[name, id] = new
@@ -55,7 +55,7 @@ class Elsewhere(World):
     def _archive(self, execution: Execution) -> None:
         super()._archive(execution)
         if execution.makes_up_for:
-            self.history.pop((execution.job, execution.makes_up_for, 0, ""), None)
+            self.history.pop(ExecutionKey(execution.job, execution.makes_up_for, 0, ""), None)
 
     def _record(self, key: tuple[str, int, int, str]) -> None:
         if key[3] in self.nodes:

@@ -94,7 +94,7 @@ def test_fires_are_caught_up_on_many_nodes() -> None:
     world.now += 55 * SECOND
     world.take_lead()
     world.advance(SECOND)
-    assert len({run.group for run in world.history.values() if run.state.may_have_run}) == 12
+    assert len({run.run_id for run in world.history.values() if run.state.may_have_run}) == 12
 
 
 def test_many_alarms_can_end_at_once() -> None:

@@ -9,10 +9,10 @@ from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, Ret
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import check, quiet, run
@@ -78,7 +78,7 @@ class Absences(World):
         if node.name not in self.away:
             super()._attach(node)
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         step.dispatches = [
             order for order in step.dispatches if order.spool
         ]  # the others wait for their node's session

@@ -9,8 +9,8 @@ from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.placement.node_limits import DISCOVERY_PERIOD_NS
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import DAY, SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_missing_nodes import EACH_SECOND, Absences
@@ -39,7 +39,7 @@ class Reserved(Absences):
         self._attach(self.nodes[name])
 
     def outcomes(self, job: str, group: int | None = None) -> set[tuple[str, ExecutionState]]:
-        runs = [one for one in self.history.values() if one.job == job and group in (None, one.group)]
+        runs = [one for one in self.history.values() if one.job == job and group in (None, one.run_id)]
         return {(one.node, one.state) for one in runs}
 
     def ran(self, job: str) -> set[tuple[str, ExecutionState]]:
@@ -47,7 +47,7 @@ class Reserved(Absences):
         self.advance(3 * SECOND)
         return self.outcomes(job, group)
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         for order in (each.dispatch for each in step.dispatches if each.spool):
             assert not self.nodes[order.node].limits.refusal(order.executor, order.config)
         super()._carry_out(step)

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.job import Concurrency, Job
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.starting.queued import NEWEST_ONLY_POLICIES
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -100,10 +100,10 @@ def test_limits_hold_and_every_fire_has_one_outcome(seed: int) -> None:
     assert not in_flight(world)
     for job in jobs[:-2]:
         check(world, job.name, world.store.edits[job.name])
-    groups = {e.group for e in world.history.values() if e.job == "asked" and e.trigger is Trigger.MANUAL}
+    groups = {e.run_id for e in world.history.values() if e.job == "asked" and e.trigger is Trigger.MANUAL}
     assert groups == set(asked), "a trigger was lost, or ran as another"
-    parents = {e.group for e in world.history.values() if e.job == "two-1" and e.state is ExecutionState.SUCCESS}
-    children = {e.group for e in world.history.values() if e.job == "child"}
+    parents = {e.run_id for e in world.history.values() if e.job == "two-1" and e.state is ExecutionState.SUCCESS}
+    children = {e.run_id for e in world.history.values() if e.job == "child"}
     assert len(children) == len(parents)
 
 
@@ -154,7 +154,7 @@ def test_records_say_what_a_run_waited_for() -> None:
     for _ in range(2):
         world.trigger("job")
     world.advance(30 * SECOND)
-    first, second = sorted(world.history.values(), key=lambda execution: execution.group)
+    first, second = sorted(world.history.values(), key=lambda execution: execution.run_id)
     assert (first.waited_for, first.not_before) == ("", 0)
     assert (second.waited_for, second.error, second.obstacle) == (Reason.OVERLAP, "", None)
     assert second.not_before - second.decided >= 4 * SECOND
@@ -214,7 +214,7 @@ def test_triggers_wait_beside_fires_for_a_concurrency_group() -> None:
     world.put(msgspec.structs.replace(world.store.jobs["job"], schedule="@manually"))
     world.advance(60 * SECOND)
     ran = [e for e in world.history.values() if e.job == "job" and e.state is ExecutionState.SUCCESS]
-    assert {e.group for e in ran if e.trigger is Trigger.MANUAL} == set(asked)
+    assert {e.run_id for e in ran if e.trigger is Trigger.MANUAL} == set(asked)
     assert len(ran) == len(asked) + 1
     skipped = {(e.trigger, e.reason) for e in world.history.values() if e.state is ExecutionState.SKIPPED}
     assert skipped == {(Trigger.SCHEDULE, Reason.QUEUE_FULL)}
@@ -229,7 +229,7 @@ def test_queued_runs_survive_the_leader_and_can_be_cancelled() -> None:
     world.take_lead()
     world.settle()
     assert world.scheduler is not None
-    world.scheduler.kills.request(("job", groups[2], 0, ""), "me")
+    world.scheduler.kills.request(ExecutionKey("job", groups[2], 0, ""), "me")
     world.advance(20 * SECOND)
     assert outcomes(world) == [("success", ""), ("success", ""), ("skipped", "cancelled")]
 

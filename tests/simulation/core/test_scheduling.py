@@ -349,7 +349,7 @@ def test_a_job_that_is_created_again_has_its_own_fire_within_the_grace(*, togeth
     world.advance(100 * SECOND)
     (run,) = world.history.values()
     assert run.state.may_have_run
-    assert run.fire < created <= run.group
+    assert run.fire < created <= run.run_id
     state = world.store.states["late"]
     assert (state.success_count + state.error_count, state.purge) == (1, 0)
 

@@ -117,7 +117,7 @@ def test_the_outage_ends_and_earlier_runs_go_on_without_a_message() -> None:
     assert state.figures.version > before.figures.version, "the history learns that it is a shadow"
     world.crash()
     world.run(6 * MINUTE)
-    ran = [(record.state, record.reason) for record in records(world, "sync") if record.group in groups]
+    ran = [(record.state, record.reason) for record in records(world, "sync") if record.run_id in groups]
     assert ran == [(ExecutionState.FAILED, "")] * 4
     assert (world.said(), world.store.states["sync"].outage) == (told, None)
 

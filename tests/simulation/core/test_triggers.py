@@ -11,7 +11,7 @@ from dkronpy.core.model.calendar import Calendar
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, ScheduleEntry
 from dkronpy.core.model.parameter import Parameter
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.core.test_scheduling import quiet, run
@@ -49,7 +49,7 @@ class Mortal(World):
         self.last, self.where, self.steps = last, where, 0
         self.fail_rate = 0
 
-    def _commit(self, step: Step) -> None:
+    def _commit(self, step: Batch) -> None:
         self.steps += 1
         if self.steps == self.last and self.where == "before":
             self.crash()
@@ -59,7 +59,7 @@ class Mortal(World):
             self.crash()
             raise _Died
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         super()._carry_out(step)
         if self.steps == self.last and self.where == "done":
             self.crash()
@@ -185,7 +185,7 @@ def test_a_trigger_for_later_waits_and_describes_itself() -> None:
     assert world.scheduler.wake_at(world.now) == at
     world.advance(1810 * SECOND, tick=SECOND)
     (execution,) = world.history.values()
-    assert (execution.group, execution.fire, execution.started) == (group, at, at)
+    assert (execution.run_id, execution.fire, execution.started) == (group, at, at)
     assert execution.origin == TriggerOrigin("ann", asked, "deploy", "of 1.2", '{"a":1}')
     assert execution.trigger_type == "deploy"
     assert execution.env == {"V": "1.2"}
@@ -310,6 +310,6 @@ def test_a_trigger_waits_for_a_job_that_the_leader_does_not_know_yet() -> None:
     assert world.scheduler.wake_at(world.leader_now) == world.now, "the leader should sleep until the job's time"
     assert not world.history
     world.advance(10 * SECOND)
-    states = {execution.group: execution.state for execution in world.history.values()}
+    states = {execution.run_id: execution.state for execution in world.history.values()}
     assert states == {kept: ExecutionState.SUCCESS, cancelled: ExecutionState.SKIPPED}
     assert not world.store.kills

@@ -67,10 +67,10 @@ class ApprovingWorld(World):
     @property
     def announced(self):
         subjects = (subject for each in self.store.notifications.values() for subject in each.subjects)
-        return sorted(subject.outage.group for subject in subjects if subject.request)
+        return sorted(subject.outage.run_id for subject in subjects if subject.request)
 
     def outcome(self, group):
-        last = max((each for each in self.history.values() if each.group == group), key=lambda each: each.attempt)
+        last = max((each for each in self.history.values() if each.run_id == group), key=lambda each: each.attempt)
         return last.state, last.reason
 
 
@@ -100,7 +100,7 @@ def test_every_kind_of_run_waits_until_it_is_approved(start):
     world.answer(group)
     run(world, 10)
     [execution] = [each for each in world.history.values() if each.job == "payout"]
-    assert (execution.group, execution.state, execution.waited_for) == (group, ExecutionState.SUCCESS, Reason.APPROVAL)
+    assert (execution.run_id, execution.state, execution.waited_for) == (group, ExecutionState.SUCCESS, Reason.APPROVAL)
     assert (execution.approval.by, execution.approval.comment) == ("ann", "checked")
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.auth.roles import Role, RoleLevel
 from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.model.outage import NotifyEvent, NotifySettings, OutageKind
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MINUTE, SECOND
 from tests.simulation.features.test_on_call import PAGER, OnCall
@@ -30,7 +30,7 @@ class Deleting(OnCall):
         super().take_lead()
         self.scheduler.purges.ephemeral_retention = self.retention
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         super()._carry_out(step)
         for name in step.finished_ephemeral_jobs:
             self.delete(name)

@@ -44,7 +44,7 @@ class Follower:
 
     async def query(self, query: ExecutionQuery, *, limit: int) -> ExecutionSlice:
         found = [execution for key, execution in self._world.history.items() if key[0] == query.job]
-        found.sort(key=lambda execution: execution.group, reverse=True)
+        found.sort(key=lambda execution: execution.run_id, reverse=True)
         return ExecutionSlice(tuple(found[:limit]), None)
 
     async def check(self) -> dict[str, int]:

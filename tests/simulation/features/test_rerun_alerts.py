@@ -91,7 +91,7 @@ def test_a_rerun_mends_a_job_although_it_was_tried_by_hand_in_between(tried: str
 def test_a_rerun_mends_a_step_although_its_chain_was_tried_by_hand_in_between() -> None:
     after_load = Dependency((Parent("load", ParentOutcome.COMPLETION),))
     world, _, _ = after_two_runs(Job("report", depends_on=after_load))
-    night = world.store.states["report"].status_group
+    night = world.store.states["report"].status_run_id
     world.trigger("load")
     world.run(5 * MINUTE, TICK)
     assert world.store.states["report"].error_count == 3
@@ -110,4 +110,4 @@ def test_a_long_scheduled_run_does_not_replace_the_status_of_a_later_run_by_hand
     by_hand = world.trigger("load")
     world.run(30 * MINUTE, TICK)
     state = world.store.states["load"]
-    assert (state.error_count, state.status_group) == (4, by_hand)
+    assert (state.error_count, state.status_run_id) == (4, by_hand)

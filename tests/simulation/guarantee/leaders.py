@@ -18,8 +18,8 @@ from dkronpy.cluster.leader.term import take_over
 from dkronpy.cluster.metrics.node import Metrics
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.messages import ExecutionKey, ExecutionStatus
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.nodes.messages import ExecutionStatus
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.core.values.units import HOUR, SECOND
 from dkronpy.storage.catalog.catalog import Catalog
 from dkronpy.storage.catalog.keys import Keys

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.cluster.leader.renames import plan_last_step
+from dkronpy.cluster.leader.renames import plan_last_batch
 from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.model.runs.execution import Reason
@@ -239,7 +239,7 @@ def test_the_backlogs_of_a_dead_host_expire_so_that_edits_and_renames_go_on(worl
         world.add_calls("dead", 40, disabled=True)
     world.advance(43 * SECOND)
     assert world.scheduler.admission.has_too_many_runs
-    assert plan_last_step(world.scheduler) is not None
+    assert plan_last_batch(world.scheduler) is not None
     end_hanging_runs(world)
     check_all(world)
 

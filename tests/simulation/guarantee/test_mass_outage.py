@@ -23,7 +23,7 @@ TICK = 5 * SECOND
 
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch) -> None:
-    monkeypatch.setattr(batch, "MAX_NOTIFICATIONS_PER_STEP", 4)
+    monkeypatch.setattr(batch, "MAX_NOTIFICATIONS_PER_COMMIT", 4)
 
 
 def add_failing_jobs(world: Watched, by: str, level: Urgency = Urgency.NORMAL) -> None:
@@ -65,7 +65,7 @@ def test_each_customer_is_notified_once_in_steps_of_limited_size(monkeypatch, by
 
 
 def test_a_huge_outage_reaches_one_channel_in_parts(monkeypatch) -> None:
-    monkeypatch.setattr(batch, "MAX_SUBJECTS_PER_STEP", 12)
+    monkeypatch.setattr(batch, "MAX_SUBJECTS_PER_COMMIT", 12)
     world = Watched()
     add_failing_jobs(world, "default")
     world.run(3 * MINUTE, TICK)

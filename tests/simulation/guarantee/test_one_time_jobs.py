@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.job import Catchup, Concurrency, Job, RetryPolicy
 from dkronpy.core.model.runs.explanation import explain_reason
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import HOUR, MILLISECOND, SECOND
 from dkronpy.storage.store.contract import StoreError
@@ -43,7 +43,7 @@ class OneTimeWorld(World):
         super().take_lead()
         self.to_delete += self.scheduler.finished_ephemeral_jobs()
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         self.to_delete += step.finished_ephemeral_jobs
         self.sent += [(each.dispatch.attempt, each.dispatch.config.get("command", "")) for each in step.dispatches]
         super()._carry_out(step)

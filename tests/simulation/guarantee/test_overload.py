@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.api.runs.explain_words import explain_run
-from dkronpy.cluster.leader.renames import plan_last_step
+from dkronpy.cluster.leader.renames import plan_last_batch
 from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job
@@ -16,8 +16,8 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.planner.admission import control, load
 from dkronpy.core.planner.admission.load import Bottleneck
+from dkronpy.core.planner.batch import Batch, PendingDispatch
 from dkronpy.core.planner.starting import due_fires
-from dkronpy.core.planner.step import PendingDispatch, Step
 from dkronpy.core.planner.timing import timeline
 from dkronpy.core.values.units import MILLISECOND, SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
@@ -69,7 +69,7 @@ class SlowWorld(World):
                 continue
             for node, queue in self.unsent.items():
                 World._carry_out(
-                    self, Step(dispatches=[queue.popleft() for _ in range(min(self.starts[node], len(queue)))])
+                    self, Batch(dispatches=[queue.popleft() for _ in range(min(self.starts[node], len(queue)))])
                 )
             for _ in range(min(self.writes, len(self.unwritten))):
                 World._archive(self, self.unwritten.popleft())
@@ -89,7 +89,7 @@ class SlowWorld(World):
         self.unsent[node.name].clear()
         super()._attach(node)
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         while step.dispatches:
             dispatch = step.dispatches.pop(0)
             self.unsent[dispatch.dispatch.node].append(dispatch)
@@ -205,7 +205,7 @@ def test_a_burst_is_worked_off_without_losses_and_leaves_no_trace() -> None:
 
 
 def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(due_fires, "MAX_TICKETS_PER_STEP", 20)
+    monkeypatch.setattr(due_fires, "MAX_TICKETS_PER_BATCH", 20)
     world = SlowWorld(2)
     world.take_lead()
     add_burst(world, 200, schedule="2 * * * * *")
@@ -217,7 +217,7 @@ def test_an_urgent_fire_is_found_at_the_end_of_a_large_burst(monkeypatch: pytest
 
 
 def test_other_jobs_do_not_wait_until_a_burst_is_sorted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(due_fires, "MAX_TICKETS_PER_STEP", 10)
+    monkeypatch.setattr(due_fires, "MAX_TICKETS_PER_BATCH", 10)
     world = SlowWorld(2)
     world.take_lead()
     add_burst(world, 400, schedule="2 * * * * *")
@@ -581,7 +581,7 @@ def test_a_rename_finds_its_moment() -> None:
     scheduler = world.scheduler
     assert scheduler is not None
     moments: list[bool] = []
-    world.committed = lambda: moments.append(plan_last_step(scheduler) is not None)  # type: ignore[method-assign]
+    world.committed = lambda: moments.append(plan_last_batch(scheduler) is not None)  # type: ignore[method-assign]
     world.advance(6 * SECOND)
     assert sum(moments) >= 2
 

@@ -68,7 +68,7 @@ async def test_renames_lose_and_double_nothing(seed: int) -> None:
     for job, name in names.items():
         recorded = (await history.query(ExecutionQuery(job=name), limit=1000)).executions
         ran = [execution for execution in recorded if execution.attempt]
-        assert len({execution.group for execution in recorded}) == (FIRES // 5 if job == "hashed" else FIRES)
+        assert len({execution.run_id for execution in recorded}) == (FIRES // 5 if job == "hashed" else FIRES)
         assert sorted(execution.key[1:3] for execution in ran) == sorted(entry[:2] for entry in ledger[job])
         assert {(await history.read_output(*execution.key)).data for execution in ran} == {b"begin end"}
         assert mirror.states[name].value.ended_count == len(ran)

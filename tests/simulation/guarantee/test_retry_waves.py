@@ -11,7 +11,7 @@ from dkronpy.core.model.job import Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.admission.fair_queue import FAIR_TURN_INTERVAL, Work
 from dkronpy.core.planner.admission.load import Bottleneck
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
 from tests.conftest import seeds
@@ -39,7 +39,7 @@ class WaveWorld(SlowWorld):
         self.dispatches = Counter()
         self.take_lead()
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         step.dispatches[:] = [dispatch for dispatch in step.dispatches if dispatch.spool]
         self.dispatches.update(dispatch.dispatch.key for dispatch in step.dispatches)
         super()._carry_out(step)

@@ -7,9 +7,8 @@ from msgspec.structs import replace
 
 from dkronpy.cluster.leader.state_sync import apply_change
 from dkronpy.core.model.job import Catchup, Concurrency, Edit, Job, RetryPolicy, RetryTarget
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
-from dkronpy.core.planner.step import Step
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Reason, Trigger
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.values.units import HOUR, SECOND
 from dkronpy.storage.catalog.tables import RecordChange
 from tests.conftest import seeds
@@ -45,13 +44,13 @@ def endings(world: World) -> list[tuple[ExecutionState, str]]:
 
 def test_a_trigger_that_arrives_with_its_cancellation_never_starts() -> None:
     world = long_job()
-    world.kill(("job", world.trigger("job"), 0, ""), by="anna")
+    world.kill(ExecutionKey("job", world.trigger("job"), 0, ""), by="anna")
     assert endings(world) == [(ExecutionState.SKIPPED, "anna")]
 
 
 def test_the_kill_of_a_waiting_run_follows_it_to_its_nodes_under_any_leader() -> None:
     world = long_job(tags={})
-    world.kill(("job", start(world)[1], 0, ""), by="anna")
+    world.kill(ExecutionKey("job", start(world)[1], 0, ""), by="anna")
     world.settle()
     world.crash()
     world.advance(2 * SECOND)
@@ -131,7 +130,7 @@ def test_the_waiting_retry_of_a_deleted_job_holds_up_nothing(is_recreated: bool,
     group = world.trigger(name)
     world.advance(SECOND)
     assert key[:2] not in world.store.runs
-    assert (name, group, 1, "n1") in world.starts(name)
+    assert ExecutionKey(name, group, 1, "n1") in world.starts(name)
 
 
 def test_a_new_job_that_is_catching_up_never_runs_the_command_of_its_deleted_namesake() -> None:
@@ -153,7 +152,7 @@ def test_a_new_job_that_is_catching_up_never_runs_the_command_of_its_deleted_nam
     assert world.store.runs
     assert world.store.states["job"].adopted < created
 
-    def carry_out(step: Step) -> None:
+    def carry_out(step: Batch) -> None:
         commands.update({order.dispatch.key[1]: order.dispatch.config["command"] for order in step.dispatches})
         World._carry_out(world, step)
 
@@ -176,7 +175,7 @@ def test_a_job_that_is_recreated_during_a_pause_does_not_wait_for_the_old_queue(
     world.advance(SECOND)
     group = world.trigger("job")
     world.advance(SECOND)
-    assert ("job", group, 1, "n1") in world.starts()
+    assert ExecutionKey("job", group, 1, "n1") in world.starts()
     assert world.history["job", queued, 0, ""].reason == Reason.DELETED
 
 
@@ -212,12 +211,12 @@ class Stopping(Declining):
         self.stopped: set[tuple[str, int]] = set()
         super().__init__(seed, nodes=3, faults=True)
 
-    def _carry_out(self, step: Step) -> None:
+    def _carry_out(self, step: Batch) -> None:
         assert self.scheduler is not None
         for order in () if self.unseen else step.dispatches:
             execution = self.scheduler.runs.execution(order.dispatch.key)
             assert execution is not None
-            assert (execution.job, execution.group) not in self.stopped
+            assert (execution.job, execution.run_id) not in self.stopped
             if execution.waited_for and execution.attempt == 1 and execution.trigger is not Trigger.MANUAL:
                 assert not self.store.jobs[execution.job].disabled
         super()._carry_out(step)

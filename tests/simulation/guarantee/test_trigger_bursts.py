@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.job import Catchup, Job
-from dkronpy.core.model.runs.execution import Reason
+from dkronpy.core.model.runs.execution import ExecutionKey, Reason
 from dkronpy.core.planner.admission import control, load
 from dkronpy.core.planner.starting import decisions, triggers
 from dkronpy.core.values.units import DAY, SECOND
@@ -31,7 +31,7 @@ REMIND = Job("remind", 0, schedule="@manually", catchup=Catchup(10 * SECOND), ta
 
 @pytest.fixture(autouse=True)
 def small_bursts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(triggers, "MAX_TICKETS_PER_STEP", 150)
+    monkeypatch.setattr(triggers, "MAX_TICKETS_PER_BATCH", 150)
     monkeypatch.setattr(triggers, "MAX_FIRES_AWAITING_NODE", 10)
     monkeypatch.setattr(decisions, "MAX_FIRES_AWAITING_NODE", 10)
     monkeypatch.setattr(decisions, "MAX_QUEUED_TRIGGERS", 10)
@@ -98,7 +98,7 @@ def test_a_run_by_hand_overtakes_the_burst_of_its_job() -> None:
     world.advance(3 * SECOND)
     group = world.trigger("remind")
     world.advance(2 * SECOND)
-    assert ("remind", group, 1, "n1") in world.nodes["n1"].starts
+    assert ExecutionKey("remind", group, 1, "n1") in world.nodes["n1"].starts
 
 
 @pytest.mark.slow

@@ -184,7 +184,7 @@ class ApiNode:
         await self.write(Delete(self._group(execution)))
 
     def _group(self, execution: Execution) -> str:
-        return self.keys.run(execution.job, execution.group)
+        return self.keys.run(execution.job, execution.run_id)
 
     async def grow(self, execution: Execution, offset: int, data: bytes) -> None:
         """Store a piece of an execution's output, as the leader does."""

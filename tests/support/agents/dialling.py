@@ -10,7 +10,7 @@ from dkronpy.cluster.dialling import identity
 from dkronpy.cluster.dialling.messages import Denial, Greeting, StatusReport, ToAgent, Welcome
 from dkronpy.cluster.rpc.channel import RpcChannel
 from dkronpy.core.model.nodes import messages
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from tests.support import forked
 from tests.support.processes import Agent
 
@@ -44,7 +44,7 @@ async def connect_as(data_dir: Path, tags: dict[str, str] | None = None) -> Asyn
         yield tunnel.open_channel("the leader", ToAgent)
 
 
-def list_reports(key: messages.ExecutionKey, own: messages.ExecutionKey) -> list[messages.ToLeader]:
+def list_reports(key: ExecutionKey, own: ExecutionKey) -> list[messages.ToLeader]:
     """Return every message that can name a run, naming `key`. One hides it inside the status of the run `own`."""
     result = messages.ExecutionEnded(key, ExecutionState.FAILED, 1, 2, 9, "forged", 6, tail=b"forged")
     return [

@@ -125,7 +125,7 @@ def _run(job: str, group: int, state: ExecutionState) -> Execution:
 
 def _kept(node: ApiNode, runs: list[Execution]) -> list[Operation]:
     """Return the operations that store these runs as in flight."""
-    return [Put(node.keys.run(run.job, run.group), encode(RunRecord((run,)))) for run in runs]
+    return [Put(node.keys.run(run.job, run.run_id), encode(RunRecord((run,)))) for run in runs]
 
 
 async def _live(node: ApiNode, jobs: int, rate: int) -> None:
@@ -136,13 +136,13 @@ async def _live(node: ApiNode, jobs: int, rate: int) -> None:
         tick = asyncio.get_running_loop().time() + _TICK
         now = time.time_ns()
         begun = [_run(job_name(next(numbers)), now + n, ExecutionState.RUNNING) for n in range(round(rate * _TICK))]
-        written: list[Operation] = [Put(node.keys.run(run.job, run.group), encode(RunRecord((run,)))) for run in begun]
+        written: list[Operation] = [Put(node.keys.run(run.job, run.run_id), encode(RunRecord((run,)))) for run in begun]
         flying.append(begun)
         if len(flying) > round(1 / _TICK):
-            ended = [_run(run.job, run.group, ExecutionState.SUCCESS) for run in flying.pop(0)]
+            ended = [_run(run.job, run.run_id, ExecutionState.SUCCESS) for run in flying.pop(0)]
             await node.history.write(ended, [])
             await node.write(*_kept(node, ended))
-            written += [Delete(node.keys.run(run.job, run.group)) for run in ended]
+            written += [Delete(node.keys.run(run.job, run.run_id)) for run in ended]
         await node.write(*written)
         await asyncio.sleep(max(tick - asyncio.get_running_loop().time(), 0))
 

@@ -10,8 +10,8 @@ from typing import Final
 from dkronpy.agent import status
 from dkronpy.cli.main import main
 from dkronpy.cluster.leader import leader
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.step import Step
 from dkronpy.features.alerts.routing import alarms as alarm_rounds
 from dkronpy.features.alerts.watchdog import (
     alarms,
@@ -67,7 +67,7 @@ def hurry(file: Path) -> None:
     hold_back(file.with_suffix(".deaf"))
     plan = leader.plan
 
-    def planned(scheduler: SchedulerState, now: int, most: int) -> Step | None:
+    def planned(scheduler: SchedulerState, now: int, most: int) -> Batch | None:
         return None if file.exists() else plan(scheduler, now, most)
 
     leader.plan = planned

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from dkronpy.core.model.runs.cut_output import head_bytes
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.storage.history.contract import (
     NO_OVERRIDES,
     AuditEventWithId,
@@ -111,7 +112,7 @@ class MemoryHistory(History):
         for execution in executions:
             self._record(execution)
         for chunk in chunks:
-            key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
+            key = ExecutionKey(chunk.job, chunk.run_id, chunk.attempt, chunk.node)
             if key in self._replaced:
                 continue
             held = self._output.setdefault(key, {})
@@ -124,7 +125,7 @@ class MemoryHistory(History):
 
     async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
         self._check()
-        return self._executions.get((job, group, attempt, node))
+        return self._executions.get(ExecutionKey(job, group, attempt, node))
 
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
         self._check()
@@ -137,7 +138,7 @@ class MemoryHistory(History):
         found = sorted(self._matching(query), key=_order)
         if cursor is not None:
             after = decode_cursor(cursor)
-            place = (-after.group, -after.attempt, after.node, after.job)
+            place = (-after.run_id, -after.attempt, after.node, after.job)
             found = [execution for execution in found if _order(execution) > place]
         return ExecutionSlice(tuple(found[:limit]), encode_cursor(found[limit - 1]) if len(found) > limit else None)
 
@@ -149,9 +150,9 @@ class MemoryHistory(History):
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         self._check()
-        held, size = self._held((job, group, attempt, node))
+        held, size = self._held(ExecutionKey(job, group, attempt, node))
         kept_from = max(size - self.output_limit(job), 0)
-        head = 0 if (job, group, attempt, node) in self._replaced else head_bytes(self.output_limit(job))
+        head = 0 if ExecutionKey(job, group, attempt, node) in self._replaced else head_bytes(self.output_limit(job))
         held = {place: byte for place, byte in held.items() if not head <= place < kept_from}
         begin = min(offset if 0 <= offset < head else max(size + offset if offset < 0 else offset, kept_from), size)
         start = min((place for place in held if place >= begin), default=begin) if limit else begin
@@ -170,7 +171,7 @@ class MemoryHistory(History):
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
         self._check()
-        key = (job, group, attempt, node)
+        key = ExecutionKey(job, group, attempt, node)
         if key not in self._replaced and size and self._held(key)[1] == size:
             self._replaced.add(key)
             self._output[key] = dict(enumerate(text, size))
@@ -235,7 +236,7 @@ class MemoryHistory(History):
             self._remove(gone)
             left -= len(gone)
             limit = self._merge_limits.get(job, -1)
-            idle = sorted({e.group for e in self._of(job) if not e.state.may_have_run and e.group > limit})
+            idle = sorted({e.run_id for e in self._of(job) if not e.state.may_have_run and e.run_id > limit})
             for group in idle[: max(min(len(idle) - policy.count, left), 0)]:
                 self._merge_limits[job] = group
                 self._join(job)
@@ -272,11 +273,11 @@ class MemoryHistory(History):
             if (
                 (query.job is None or execution.job == query.job)
                 and (query.jobs is None or execution.job in query.jobs)
-                and (query.group is None or execution.group == query.group)
+                and (query.run_id is None or execution.run_id == query.run_id)
                 and (query.states is None or execution.state in query.states)
                 and (query.node is None or execution.node == query.node)
-                and (query.since is None or execution.group >= query.since)
-                and (query.until is None or execution.group <= query.until)
+                and (query.since is None or execution.run_id >= query.since)
+                and (query.until is None or execution.run_id <= query.until)
             ):
                 yield execution
 
@@ -288,8 +289,8 @@ class MemoryHistory(History):
         old = self._executions.get(new.key)
         if old and should_keep_stored(old, new):
             return
-        if not old and not new.state.may_have_run and new.group <= self._merge_limits.get(new.job, -1):
-            before = [known for known in self._of(new.job) if known.state is new.state and known.group < new.group]
+        if not old and not new.state.may_have_run and new.run_id <= self._merge_limits.get(new.job, -1):
+            before = [known for known in self._of(new.job) if known.state is new.state and known.run_id < new.run_id]
             if before and covers(before[-1], new):
                 return
         for execution, sign in ((old, -1), (new, 1)):
@@ -313,7 +314,7 @@ class MemoryHistory(History):
         """Merge neighbouring fires up to the merge limit that did not run for the same reason."""
         older: Execution | None = None
         for newer in self._of(job):
-            folded = newer.group <= self._merge_limits.get(job, -1)
+            folded = newer.run_id <= self._merge_limits.get(job, -1)
             both = merge_records(older, newer) if older and folded else None
             if both:
                 del self._executions[newer.key]
@@ -322,7 +323,7 @@ class MemoryHistory(History):
 
 
 def _order(execution: Execution) -> tuple[int, int, str, str]:
-    return (-execution.group, -execution.attempt, execution.node, execution.job)
+    return (-execution.run_id, -execution.attempt, execution.node, execution.job)
 
 
 def _stretch(held: dict[int, int], start: int, limit: int) -> bytes:

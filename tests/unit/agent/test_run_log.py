@@ -13,7 +13,7 @@ from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionStatus
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Obstacle, Reason, Trigger
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -92,7 +92,10 @@ async def test_a_long_list_is_cut(
 
 
 def test_a_node_only_knows_its_own_runs(logged: pytest.LogCaptureFixture) -> None:
-    running = [ExecutionStatus(("b", 8, 1, "n1"), None, 0), ExecutionStatus(("a", 7, 1, "n1"), NOW - SECOND, 0)]
+    running = [
+        ExecutionStatus(ExecutionKey("b", 8, 1, "n1"), None, 0),
+        ExecutionStatus(ExecutionKey("a", 7, 1, "n1"), NOW - SECOND, 0),
+    ]
     log_node(running, NOW)
     assert lines(logged) == [
         "2 runs are in flight on this node",

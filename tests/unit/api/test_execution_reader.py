@@ -18,7 +18,7 @@ EXECUTIONS = st.lists(
         st.builds(
             Execution,
             job=st.sampled_from(["a", "b"]),
-            group=st.integers(1, 6),
+            run_id=st.integers(1, 6),
             attempt=st.integers(1, 2),
             node=st.sampled_from(["n", "m"]),
             state=st.sampled_from([ExecutionState.SUCCESS, ExecutionState.RUNNING]),
@@ -44,7 +44,7 @@ async def test_pages_are_the_whole_list(placed: list[tuple[Execution, str]], lim
     query = ExecutionQuery(job=job)
     expected = sorted(
         (execution for execution, _ in placed if job in (None, execution.job)),
-        key=lambda e: (-e.group, -e.attempt, e.node, e.job),
+        key=lambda e: (-e.run_id, -e.attempt, e.node, e.job),
     )
     seen: list[Execution] = []
     cursor: str | None = None

@@ -37,7 +37,7 @@ class LaggingHistory(MemoryHistory):
 
 def store_and_remove(mirror):
     for value in (encode(RunRecord((RUN,))), None):
-        mirror._apply([StoreEvent(KEYS.run(RUN.job, RUN.group), value, mirror.revision + 1)])
+        mirror._apply([StoreEvent(KEYS.run(RUN.job, RUN.run_id), value, mirror.revision + 1)])
 
 
 async def follower():

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from dkronpy.cli import main
-from dkronpy.cli.base import context
+from dkronpy.console import context
 from dkronpy.core.schedule.zones import local_zone
 from tests.support.outside.fake_api import FakeServer, serving
 

@@ -17,10 +17,10 @@ from typing import Any
 import pytest
 
 from dkronpy import __version__
-from dkronpy.cli.base.hints import COMMANDS_BY_PAGE
 from dkronpy.cli.commands import build_parser
 from dkronpy.cli.runs import logs
 from dkronpy.client import Client, Unreachable, transport
+from dkronpy.console.hints import COMMANDS_BY_PAGE
 from tests.support.features.removable import uses_deleted_feature
 from tests.support.mentions import Mentions
 from tests.support.outside.fake_api import (
@@ -58,7 +58,7 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
     assert {name for name in loaded if name.startswith("dkronpy.")} == {
         *("dkronpy.cli", "dkronpy.client", "dkronpy.core", "dkronpy.core.values", "dkronpy.util"),
         *(f"dkronpy.cli.{name}" for name in ("main", "commands", "tools", "base", "jobs")),
-        *(f"dkronpy.cli.base.{name}" for name in ("parser", "context", "output", "terminal", "streams")),
+        *(f"dkronpy.console.{name}" for name in ("parser", "context", "output", "terminal", "streams")),
         *(f"dkronpy.cli.jobs.{name}" for name in ("commands", "details", "schedules")),
         *(f"dkronpy.client.{name}" for name in ("api", "encoding", "transport", "values")),
         *("dkronpy.core.values.units", "dkronpy.util.net", "dkronpy.util.net.hosts", "dkronpy.util.plain_text"),

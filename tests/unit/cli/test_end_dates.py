@@ -5,7 +5,7 @@ from datetime import datetime
 
 import pytest
 
-from dkronpy.cli.base.parser import add_time
+from dkronpy.console.parser import add_time
 
 
 @pytest.mark.parametrize(("option", "clock"), [("--since", "00:00:00"), ("--until", "23:59:59"), ("--to", "23:59:59")])

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from dkronpy.cli.base.terminal import measure_width
+from dkronpy.console.terminal import measure_width
 from tests.support.outside.fake_api import Answer, FakeServer, make_execution, make_job, make_trigger
 from tests.unit.cli.conftest import Dkron, mentions
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.cli.base.output import Output, OutputFormat
 from dkronpy.cli.runs.report_html import ReportSite, render_job_page, render_run_page
+from dkronpy.console.output import Output, OutputFormat
 from tests.support.outside.fake_api import FakeServer, make_execution, make_job
 from tests.unit.cli.conftest import Dkron
 

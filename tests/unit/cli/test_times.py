@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dkronpy.cli.base.terminal import format_elapsed, format_relative, parse_user_time
+from dkronpy.console.terminal import format_elapsed, format_relative, parse_user_time
 
 NOW = datetime(2026, 11, 21, 12, 0, 0, tzinfo=UTC)
 

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.base import output
 from dkronpy.cli.runs.stats import quantile, render_sparkline
+from dkronpy.console import output
 from tests.support.outside.fake_api import Answer, FakeServer, Request, make_execution, make_job, problem
 from tests.unit.cli.conftest import Dkron, mentions
 

@@ -5,7 +5,7 @@ from typing import Any
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dkronpy.cli.base.yaml_output import to_yaml
+from dkronpy.console.yaml_output import to_yaml
 from dkronpy.util.files.documents import parse_documents
 
 _JSON = st.recursive(

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.core.model.runs.execution import ExecutionState, Usage
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Usage
 from dkronpy.runner.journal import Accepted
 from dkronpy.runner.local_execution import LocalExecution
 from dkronpy.runner.spool import SpoolOutput
@@ -74,7 +74,9 @@ def test_a_failure_names_the_limit(
     tmp_path: Path, files: dict[str, str], state: ExecutionState | None, words: str
 ) -> None:
     replace_files(tmp_path, files)
-    accepted = Accepted("id", ("job", 1, 1, "node"), 0, process=True, timeout=0, grace=0, memory=1 << 20, processes=7)
+    accepted = Accepted(
+        "id", ExecutionKey("job", 1, 1, "node"), 0, process=True, timeout=0, grace=0, memory=1 << 20, processes=7
+    )
     execution = LocalExecution(accepted, SpoolOutput(tmp_path), cgroup=limited(tmp_path))
     found, error = _explain_by_cgroup(execution) or (None, "")
     assert found is state

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded
-from dkronpy.core.model.runs.execution import ExecutionState, Usage
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Usage
 from dkronpy.runner.journal import (
     MAX_ERROR_CHARS,
     RESERVED_BYTES_PER_EXECUTION,
@@ -31,11 +31,11 @@ from dkronpy.runner.journal import (
 from dkronpy.runner.spool import spool_name
 from dkronpy.runner.system.process import MainProcess
 
-KEY = ("job", 1, 1, "node")
+KEY = ExecutionKey("job", 1, 1, "node")
 
 
 def accepted(number: int) -> Accepted:
-    return Accepted(f"{number:032x}", ("job", number, 1, "node"), 5, True, 0, 10, 0)
+    return Accepted(f"{number:032x}", ExecutionKey("job", number, 1, "node"), 5, True, 0, 10, 0)
 
 
 def reopened(path: Path) -> list[JournalRecord]:
@@ -267,7 +267,7 @@ def test_a_failed_compaction_keeps_the_journal(path: Path, monkeypatch: pytest.M
 
 def test_the_memory_knows_recent_executions_and_forgets_old_ones():
     memory = AcknowledgedExecutions(keep=100)
-    first = [spool_name(("job", number, 1, "node")) for number in range(70_000)]
+    first = [spool_name(ExecutionKey("job", number, 1, "node")) for number in range(70_000)]
     memory.add(dict.fromkeys(first, ExecutionState.SUCCESS), 1000)
     states = (
         ExecutionState.SUCCESS,
@@ -276,7 +276,7 @@ def test_the_memory_knows_recent_executions_and_forgets_old_ones():
         ExecutionState.KILLED,
         ExecutionState.LOST,
     )
-    later = {spool_name(("job", number, 2, "node")): state for number, state in enumerate(states)}
+    later = {spool_name(ExecutionKey("job", number, 2, "node")): state for number, state in enumerate(states)}
     memory.add(later, 1050)
     restored = AcknowledgedExecutions(keep=100)
     for record in memory.records():
@@ -284,7 +284,7 @@ def test_the_memory_knows_recent_executions_and_forgets_old_ones():
     for known in (memory, restored):
         assert {known.find_state(run) for run in first[::1000]} == {ExecutionState.SUCCESS}
         assert {run: known.find_state(run) for run in later} == later
-        assert known.find_state(spool_name(("job", 1, 3, "node"))) is None
+        assert known.find_state(spool_name(ExecutionKey("job", 1, 3, "node"))) is None
     memory.add({}, 1101)
     assert {memory.find_state(run) for run in first[::1000]} == {None}
     assert {run: memory.find_state(run) for run in later} == later

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.core.model.nodes.messages import Dispatch, ExecutionEnded, ExecutionStarted, ExecutionStatus, OutputGrew
-from dkronpy.core.model.runs.execution import ExecutionState, Usage
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Usage
 from dkronpy.runner.protocol import (
     MAX_MESSAGE_BYTES,
     FromAgent,
@@ -25,7 +25,7 @@ from dkronpy.runner.protocol import (
     negotiate_version,
 )
 
-KEY = ("job", 1, 2, "node")
+KEY = ExecutionKey("job", 1, 2, "node")
 ENDED = ExecutionEnded(
     KEY, ExecutionState.TIMED_OUT, 1, 2, 137, "too long", 9, "00ff", 0, b"\0out\xff", usage=Usage(3, 4)
 )

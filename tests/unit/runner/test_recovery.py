@@ -4,13 +4,13 @@ import itertools
 
 import pytest
 
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.runner.journal import Accepted, Acked, AcknowledgedExecutions, JournalRecord, Opened, Spawned
 from dkronpy.runner.takeover import find_unacknowledged
 
 
 def accepted(number: int) -> Accepted:
-    return Accepted(f"{number:016x}".ljust(32, "0"), ("job", number, 1, "node"), 5, True, 0, 10, 0)
+    return Accepted(f"{number:016x}".ljust(32, "0"), ExecutionKey("job", number, 1, "node"), 5, True, 0, 10, 0)
 
 
 ONE, TWO, THREE = accepted(1), accepted(2), accepted(3)

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.output_marks import OutputMarks
 from dkronpy.runner.spool import MAX_INLINE_BYTES, Spool, SpoolOutput, list_segments, read_output, spool_name
 
@@ -239,5 +240,11 @@ def test_lines_get_the_time_of_their_first_byte(tmp_path: Path, monkeypatch: pyt
 
 
 def test_executions_have_different_names():
-    keys = [("a", 1, 1, "n"), ("a", 1, 1, "m"), ("a", 1, 2, "n"), ("a", 11, 1, "n"), ("a1", 1, 1, "n")]
+    keys = [
+        ExecutionKey("a", 1, 1, "n"),
+        ExecutionKey("a", 1, 1, "m"),
+        ExecutionKey("a", 1, 2, "n"),
+        ExecutionKey("a", 11, 1, "n"),
+        ExecutionKey("a1", 1, 1, "n"),
+    ]
     assert len({spool_name(key) for key in keys}) == len(keys)

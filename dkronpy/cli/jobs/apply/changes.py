@@ -5,10 +5,10 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.cli.jobs.details import describe_placement
 from dkronpy.cli.jobs.schedules import describe_fire
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Listing, OutputFormat, sanitize, state_style
 from dkronpy.util.plain_text import join_names
 
 _DIFF_STYLES: Final = {"-": "red", "+": "green", " ": "dim", "@": "cyan"}

@@ -6,9 +6,7 @@ from typing import Any, Final
 
 from dkronpy.api.jobs.file_checks import check_job, find_former_names, strict_message
 from dkronpy.api.jobs.validation import order_in_batches, validate_job
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.jobs.apply.files import locate_problem, locate_warnings, note_manual_jobs, read_files, split_documents
-from dkronpy.cli.jobs.apply.kinds import PlannedChange
+from dkronpy.console.context import CommandContext, ExitCode, UsageError
 from dkronpy.core.model.job import Job
 from dkronpy.core.options.executors import find_executor
 from dkronpy.core.options.hidden_options import find_marker_fields
@@ -18,6 +16,14 @@ from dkronpy.core.values.fields import SpecError
 from dkronpy.executors import found
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_secrets import find_omitted_secrets, with_secrets
+from dkronpy.features.documents.files import (
+    locate_problem,
+    locate_warnings,
+    note_manual_jobs,
+    read_files,
+    split_documents,
+)
+from dkronpy.features.documents.kinds import PlannedChange
 from dkronpy.plugins import packaged
 from dkronpy.util.plain_text import pluralize
 

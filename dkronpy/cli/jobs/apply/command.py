@@ -7,13 +7,14 @@ from argparse import Namespace
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError, as_usage_error
-from dkronpy.cli.base.output import OutputFormat
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
-from dkronpy.cli.base.terminal import ProgressLine
-from dkronpy.cli.base.unfinished_runs import note_disabled_by_changes
 from dkronpy.cli.jobs.apply.changes import print_changes
-from dkronpy.cli.jobs.apply.files import (
+from dkronpy.client import Refused, Unavailable
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError, as_usage_error
+from dkronpy.console.output import OutputFormat
+from dkronpy.console.parser import CommandParser, add_flag, add_repeatable
+from dkronpy.console.terminal import ProgressLine
+from dkronpy.console.unfinished_runs import note_disabled_by_changes
+from dkronpy.features.documents.files import (
     JOB_INDEX_PATTERN,
     FileObject,
     find_former_steps,
@@ -23,11 +24,10 @@ from dkronpy.cli.jobs.apply.files import (
     read_files,
     split_documents,
 )
-from dkronpy.client import Refused, Unavailable
 
 if TYPE_CHECKING:
-    from dkronpy.cli.jobs.apply.kinds import PlannedChange
     from dkronpy.client import Applied, WhatIf
+    from dkronpy.features.documents.kinds import PlannedChange
 
 _HELP_DETAILS = """\
 Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
@@ -274,7 +274,7 @@ def _plan_escalation_targets(plans: Sequence[PlannedChange]) -> list[PlannedChan
 
 def _write_plan(context: CommandContext, plan: PlannedChange) -> None:
     """Write an object other than a job, if it has changed. Record a refusal in `plan.problem`."""
-    from dkronpy.cli.jobs.apply.kinds import write_change
+    from dkronpy.features.documents.kinds import write_change
 
     if plan.old == plan.new:
         return

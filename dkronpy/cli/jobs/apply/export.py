@@ -9,9 +9,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import OutputFormat
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.output import OutputFormat
+from dkronpy.console.parser import CommandParser, add_flag
 from dkronpy.util.plain_text import pluralize
 
 SCHEMA_PATH: Final = Path(__file__).with_name("schema.json")
@@ -38,8 +38,8 @@ def print_schema(context: CommandContext, _arguments: Namespace) -> None:
 
 
 def export_jobs(context: CommandContext, arguments: Namespace) -> ExitCode:
-    from dkronpy.cli.base.yaml_output import to_yaml
     from dkronpy.cli.jobs.apply.exported import collect_documents
+    from dkronpy.console.yaml_output import to_yaml
 
     documents, is_complete = collect_documents(context, arguments)
     if arguments.with_passwords and not arguments.dir:

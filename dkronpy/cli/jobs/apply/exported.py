@@ -7,11 +7,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, cast
 
-from dkronpy.cli.base.context import CommandContext
 from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins, needs_plugins
-from dkronpy.cli.jobs.apply.files import get_editable_fields
-from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND, SETTINGS_NAME, Json, get_defaults
 from dkronpy.client import Client, Refused
+from dkronpy.console.context import CommandContext
 from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL
@@ -24,6 +22,8 @@ from dkronpy.core.values.differences import flatten_fields
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.passwords import contains_password, is_password
+from dkronpy.features.documents.files import get_editable_fields
+from dkronpy.features.documents.kinds import HANDLERS_BY_KIND, SETTINGS_NAME, Json, get_defaults
 
 
 def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[dict[str, Json], bool]:

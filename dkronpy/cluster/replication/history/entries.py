@@ -9,8 +9,8 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.cut_output import head_bytes
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.storage.history.changes import HistoryChange, WriteRuns
 from dkronpy.storage.history.contract import HistoryError, HistoryRejectedError

@@ -18,8 +18,7 @@ from dkronpy.cluster.replication.history.writer import WRITE_TIMEOUT_SECONDS, Hi
 from dkronpy.cluster.rpc.app import Handler
 from dkronpy.cluster.rpc.channel import KeyProvider
 from dkronpy.cluster.rpc.dialer import Dialer
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk
 from dkronpy.storage.history.changes import HistoryChange
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, OutputLimit
 from dkronpy.storage.history.sqlite.history import SqliteHistory

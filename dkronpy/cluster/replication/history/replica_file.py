@@ -17,7 +17,7 @@ import msgspec
 
 from dkronpy.cluster.replication.history.entries import BatchPart, ResolvedEntry, decode_batch, decode_part, digest
 from dkronpy.cluster.replication.history.log import START_POSITION, LogPosition
-from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryRejectedError
 from dkronpy.storage.history.sqlite.database import FrozenFile, SqliteDatabase, inspect

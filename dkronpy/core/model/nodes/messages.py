@@ -9,15 +9,12 @@ import msgspec
 
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
-from dkronpy.core.model.runs.execution import Archive, ExecutionState, Usage
+from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState, Usage
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.environment import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Dispatches, and what nodes report about them.
-
-type ExecutionKey = tuple[str, int, int, str]
-"""An execution's key: (job, group, attempt, node)."""
 
 
 class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_like=True):
@@ -27,7 +24,7 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
     with the trigger. Later ones win."""
 
     job: str
-    group: int
+    run_id: int
     attempt: int
     node: str
     executor: str
@@ -52,7 +49,7 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
 
     @property
     def key(self) -> ExecutionKey:
-        return (self.job, self.group, self.attempt, self.node)
+        return ExecutionKey(self.job, self.run_id, self.attempt, self.node)
 
     @property
     def secret_names(self) -> set[str]:

@@ -5,7 +5,7 @@ as an execution."""
 
 import re
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -15,6 +15,26 @@ from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 
 DEFAULT_EPHEMERAL_RETENTION_NS: Final = 10 * MINUTE
 """How long the executions of an ephemeral job can be read after the job has deleted itself."""
+
+
+class ExecutionKey(NamedTuple):
+    """Identifies an execution. No key is ever started twice."""
+
+    job: str
+    run_id: int
+    attempt: int
+    node: str
+
+    @property
+    def run_key(self) -> tuple[str, int]:
+        return self.job, self.run_id
+
+    @property
+    def id(self) -> str:
+        return execution_id(self.run_id, self.attempt, self.node)
+
+    def with_job(self, job: str) -> ExecutionKey:
+        return ExecutionKey(job, self.run_id, self.attempt, self.node)
 
 
 class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -33,7 +53,7 @@ class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
 class Archive(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Names the files that an execution of a job has left, see `files.py`. `size` is that of their archive."""
 
-    group: int
+    run_id: int
     attempt: int
     node: str
     size: int
@@ -54,7 +74,7 @@ class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     time: TimeNs = 0
     """The scheduled time of the chain's first step."""
     ancestors: dict[str, int] = {}
-    """The runs from which it descends: the `group` of each, by job."""
+    """The runs from which it descends: the `run_id` of each, by job."""
     sampled: tuple[str, ...] = ()
     """The ancestors that have run more often than a step could follow. Other branches may have other runs of them."""
     past_time: TimeNs = 0
@@ -77,7 +97,7 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A run of a parent job that ended at `at`. It has started a dependent job, or waits for the other parents."""
 
     job: str
-    group: int
+    run_id: int = msgspec.field(name="group")
     at: TimeNs = 0
     scheduled_time: TimeNs = 0
     """Releases up to 0.3.0 write neither this field nor the following ones."""
@@ -99,12 +119,12 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def key(self) -> tuple[str, int]:
-        return self.job, self.group
+        return self.job, self.run_id
 
     @property
     def ancestry(self) -> dict[str, int]:
-        """The `group` of this run and of those from which it descends, by job."""
-        return self.chain.ancestors | {self.job: self.group}
+        """The `run_id` of this run and of those from which it descends, by job."""
+        return self.chain.ancestors | {self.job: self.run_id}
 
 
 class ExecutionState(StrEnum):
@@ -218,7 +238,7 @@ _MISSED_REASONS = frozenset(
 
 class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The details of why a run waits or did not take place. Only the fields for one cause are set. Other runs are
-    identified by their `Execution.group`."""
+    identified by their `Execution.run_id`."""
 
     in_flight: int = 0
     """An earlier run that has not ended."""
@@ -261,7 +281,7 @@ class TriggerOrigin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The parents' runs that started it."""
     chain: ChainContext | None = None
     rerun_of: int = 0
-    """The `group` of the run that it repeats. A rerun of a rerun names the first run, too."""
+    """The `run_id` of the run that it repeats. A rerun of a rerun names the first run, too."""
     nodes: tuple[str, ...] = ()
     """The nodes of a rerun. Without any, the job's tags pick them."""
     kept: tuple[NodeResult, ...] = ()
@@ -305,14 +325,14 @@ def tells_of_lost_data(error: str) -> bool:
 class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """One attempt to run a job on one node.
 
-    `group` identifies the run within the job. It is the nominal time of the fire or the time of the trigger, plus as
-    many ns as it takes to be unique. `(job, group, attempt, node)` is the key. No key is ever started twice.
+    `run_id` identifies the run within the job. It is the nominal time of the fire or the time of the trigger, plus as
+    many ns as it takes to be unique.
 
     A skipped or missed fire has attempt 0 and no node. With `count` > 1, the record stands for all fires of the job
-    from `group` to `last`. If one of several nodes was away, only its execution is `missed`."""
+    from `run_id` to `last`. If one of several nodes was away, only its execution is `missed`."""
 
     job: str
-    group: int
+    run_id: int = msgspec.field(name="group")
     attempt: int = 0
     node: str = ""
     state: ExecutionState = ExecutionState.DISPATCHED
@@ -365,7 +385,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     reported: str = ""
     """The id that the host gave to an external run. `node` then names the host, which need not be a member."""
     makes_up_for: int = 0
-    """If an external run was reported late, the `group` of the missed fire that it replaces in the history."""
+    """If an external run was reported late, the `run_id` of the missed fire that it replaces in the history."""
     obstacle: Obstacle | None = None
     """The details of its `reason`, which `error` has in words. Releases up to 0.2.0 only write the words."""
     output_marks: bytes = b""
@@ -375,17 +395,17 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     approval: RunApproval | None = None
 
     @property
-    def key(self) -> tuple[str, int, int, str]:
-        return (self.job, self.group, self.attempt, self.node)
+    def key(self) -> ExecutionKey:
+        return ExecutionKey(self.job, self.run_id, self.attempt, self.node)
 
     @property
     def id(self) -> str:
-        """`{group}-{attempt}-{node}`, or `{group}-0` for a fire that did not run."""
-        return execution_id(self.group, self.attempt, self.node)
+        """`{run_id}-{attempt}-{node}`, or `{run_id}-0` for a fire that did not run."""
+        return execution_id(self.run_id, self.attempt, self.node)
 
     @property
     def archive(self) -> Archive | None:
-        return Archive(self.group, self.attempt, self.node, self.files_size) if self.files_size else None
+        return Archive(self.run_id, self.attempt, self.node, self.files_size) if self.files_size else None
 
     @property
     def without_details(self) -> Execution:
@@ -419,7 +439,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             return ChainContext(self.fire, past_time=self.fire, backfill=self.job)
         parents = () if self.origin is None else self.origin.parents  # Releases up to 0.3.0 only store these.
         by_hand = self.trigger in USER_TRIGGERS
-        return ChainContext(self.fire, {parent.job: parent.group for parent in parents}, by_hand=by_hand)
+        return ChainContext(self.fire, {parent.job: parent.run_id for parent in parents}, by_hand=by_hand)
 
     @property
     def scheduled_time(self) -> TimeNs:
@@ -438,7 +458,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def rerun_of(self) -> int:
-        """The `group` of the run that this one repeats, or 0."""
+        """The `run_id` of the run that this one repeats, or 0."""
         return 0 if self.origin is None else self.origin.rerun_of
 
     @property
@@ -446,7 +466,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """How late the run started. It is None before the start, for retries, and for backfills of past fires."""
         if self.attempt != 1 or self.started is None or self.trigger is Trigger.BACKFILL:
             return None
-        return max(self.started - (self.due or self.group), 0)
+        return max(self.started - (self.due or self.run_id), 0)
 
     @property
     def due(self) -> TimeNs:
@@ -502,31 +522,31 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.approval is not None and not self.approval.at and self.is_waiting
 
 
-def execution_id(group: int, attempt: int, node: str) -> str:
+def execution_id(run_id: int, attempt: int, node: str) -> str:
     """Return the id that users see. It is unique within a job."""
-    return f"{group}-{attempt}-{node}" if node else f"{group}-{attempt}"
+    return f"{run_id}-{attempt}-{node}" if node else f"{run_id}-{attempt}"
 
 
 def parse_execution_id(text: str) -> tuple[int, int, str]:
-    """Return (group, attempt, node) of an id made by `execution_id`. Raises ValueError for anything else."""
-    group, _, rest = text.partition("-")
+    """Return (run_id, attempt, node) of an id made by `execution_id`. Raises ValueError for anything else."""
+    run_id, _, rest = text.partition("-")
     attempt, _, node = rest.partition("-")
-    has_numbers = re.fullmatch("[0-9]{1,19}", group) and re.fullmatch("[0-9]{1,9}", attempt)
-    if not has_numbers or int(group) >= 1 << 63:
+    has_numbers = re.fullmatch("[0-9]{1,19}", run_id) and re.fullmatch("[0-9]{1,9}", attempt)
+    if not has_numbers or int(run_id) >= 1 << 63:
         raise ValueError(f"not an execution id: {text[:80]!r}; it is <group>-<attempt>-<node>")
-    return int(group), int(attempt), node
+    return int(run_id), int(attempt), node
 
 
 class OutputChunk(msgspec.Struct, frozen=True, gc=False):
     """A piece of an execution's output; `offset` counts bytes from the first byte of the output."""
 
     job: str
-    group: int
+    run_id: int = msgspec.field(name="group")
     attempt: int
     node: str
     offset: int
     data: bytes
 
     @property
-    def key(self) -> tuple[str, int, int, str]:
-        return self.job, self.group, self.attempt, self.node
+    def key(self) -> ExecutionKey:
+        return ExecutionKey(self.job, self.run_id, self.attempt, self.node)

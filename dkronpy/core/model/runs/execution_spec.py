@@ -103,7 +103,7 @@ def parse_execution(data: object, job: str) -> tuple[Execution, OutputChunk | No
     default_error = "it had not ended when it was imported" if state is ExecutionState.LOST else ""
     execution = Execution(
         job=job,
-        group=group,
+        run_id=group,
         attempt=spec.attempt,
         node=spec.node_name,
         state=state,

@@ -13,10 +13,10 @@ class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Everything that a host has reported about one run, stored under the job and the id that the host gave the run.
     Times follow the servers' clock.
 
-    The server that receives the first report chooses `group`, the run's id in the cluster, so that it can store the
+    The server that receives the first report chooses `run_id`, the run's id in the cluster, so that it can store the
     run's output before the leader knows the run."""
 
-    group: int
+    run_id: int = msgspec.field(name="group")
     at: TimeNs
     """When the first report arrived."""
     host: str = ""
@@ -33,7 +33,7 @@ class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by: str = ""
     """The name of the token that reported the run."""
     missed: int = 0
-    """If the run was already recorded as missed, the `group` of that record in the history, and otherwise 0."""
+    """If the run was already recorded as missed, the `run_id` of that record in the history, and otherwise 0."""
     lost: str = ""
     """If the run's end will never be reported, the reason for that."""
     cause: str = ""
@@ -54,7 +54,7 @@ class HostReport(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             return self
         return replace(
             self if other.finished is None else other,
-            group=self.group,
+            run_id=self.run_id,
             at=self.at,
             host=self.host or other.host,
             started=other.started if self.started is None else self.started,

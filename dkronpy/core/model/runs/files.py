@@ -9,7 +9,7 @@ from typing import Annotated, Final
 
 import msgspec
 
-from dkronpy.core.model.runs.execution import Archive, Execution
+from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionKey
 
 RETURN_FILES_VARIABLE: Final = "RETURN_FILES_DIR"
 PARENT_FILES_VARIABLE: Final = "PARENT_FILES_DIR"
@@ -36,14 +36,14 @@ class FileEntry(msgspec.Struct, frozen=True, array_like=True):
     sha256: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 
 
-def archive_key(key: tuple[str, int, int, str]) -> tuple[str, int, int, str]:
+def archive_key(key: ExecutionKey) -> ExecutionKey:
     """Return the key of an execution's archive in the history. No execution has a negative attempt."""
-    job, group, attempt, node = key
-    return job, group, -1 - attempt, node
+    job, run_id, attempt, node = key
+    return ExecutionKey(job, run_id, -1 - attempt, node)
 
 
-def is_archive_key(key: tuple[str, int, int, str]) -> bool:
-    return key[2] < 0
+def is_archive_key(key: ExecutionKey) -> bool:
+    return key.attempt < 0
 
 
 def list_parent_archives(execution: Execution) -> tuple[tuple[str, Archive], ...]:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum, auto
 from typing import Any, Final, NamedTuple
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.planner.admission.load import POLL_INTERVAL_NS, STALL_NS
 from dkronpy.core.values.units import TimeNs
 
@@ -39,7 +39,7 @@ class Ticket(NamedTuple):
 
     @classmethod
     def for_retry(cls, key: ExecutionKey) -> Ticket:
-        return cls(key[0], Work.RETRY, source=key[0], execution=key)
+        return cls(key.job, Work.RETRY, source=key.job, execution=key)
 
 
 class Rank(NamedTuple):
@@ -76,7 +76,7 @@ class _FlowState:
 class FairQueue:
     """Lower ranks go first. The flows of a rank take turns, and so do the sources of a flow. In a source, the highest
     claim goes first, and then the oldest ticket. A flow that the cluster has no room for is *closed* until the next
-    step, and keeps its place."""
+    batch, and keeps its place."""
 
     def __init__(self) -> None:
         self.sizes = Counter[Work]()

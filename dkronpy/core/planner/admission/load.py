@@ -8,9 +8,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.planner.step import Inbox
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
+from dkronpy.core.planner.batch import Inbox
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import MILLISECOND, SECOND, DurationNs, TimeNs
 
@@ -57,13 +56,13 @@ class Load:
         self._inbox = inbox
         self._find_execution = find_execution
         self.waiting_outputs: Mapping[str, int] = {}
-        """How many ended executions wait on each node to send their output. The leader sets this before each step."""
+        """How many ended executions wait on each node to send their output. The leader sets this before each batch."""
         self.busy_nodes: set[str] = set()
         """The nodes that have no room for an ordinary run."""
         self.since: TimeNs = 0
-        """Since when every step has left work waiting that is due, or 0."""
+        """Since when every batch has left work waiting that is due, or 0."""
         self.held_by: Bottleneck | None = None
-        """Why the last step left it waiting although it had room."""
+        """Why the last batch left it waiting although it had room."""
         self._now: TimeNs = 0
         self._queues = defaultdict[str, _NodeQueue](_NodeQueue)
         self._full_nodes: set[str] = set()
@@ -86,7 +85,7 @@ class Load:
         self._busy_time = busy_time
 
     def update(self, now: TimeNs) -> None:
-        """Take the measurements, before a step is planned."""
+        """Take the measurements, before a batch is planned."""
         elapsed = now - self._now
         self._now = now
         if not self.since or elapsed > STALL_NS:
@@ -137,7 +136,7 @@ class Load:
         return execution is not None and execution.state is ExecutionState.DISPATCHED
 
     def add_dispatch(self, key: ExecutionKey) -> None:
-        node = key[3]
+        node = key.node
         queue = self._queues[node]
         if not queue.keys:  # An idle node may be much faster than its recent starts suggest.
             queue.recent_starts = max(queue.recent_starts, MIN_NODE_QUEUE_DISPATCHES)
@@ -153,7 +152,7 @@ class Load:
         if excess >= MIN_NODE_QUEUE_DISPATCHES:
             self._overfull_nodes.add(node)
 
-    def finish_step(self, *, has_leftovers: bool, held_by: Bottleneck | None) -> None:
+    def finish_batch(self, *, has_leftovers: bool, held_by: Bottleneck | None) -> None:
         self.since = (self.since or self._now) if has_leftovers else 0
         self.held_by = held_by if has_leftovers else None
 
@@ -181,6 +180,6 @@ class Load:
         # A server's own node and history share the leader's processor, so they look slow when that is used up.
         if self._recent_busy_time >= 0.85 * total:
             return Bottleneck.LEADER
-        # A leader whose steps are full, but whose processor is mostly idle, waits for its commits.
+        # A leader whose batches are full, but whose processor is mostly idle, waits for its commits.
         is_idle = self._recent_busy_time < 0.5 * total
         return Bottleneck.STORE if longest is Bottleneck.LEADER and is_idle else longest

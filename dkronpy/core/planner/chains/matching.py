@@ -43,7 +43,7 @@ class Cycle:
     @cached_property
     def chain(self) -> ChainContext:
         """The context that says which time the cycle is for: that of the newest rerun, or of the longest branch."""
-        chains = (replace(run.chain, time=run.chain.time or run.group) for run in self.runs)  # 0.3.0 stores no time.
+        chains = (replace(run.chain, time=run.chain.time or run.run_id) for run in self.runs)  # 0.3.0 stores no time.
         return max(chains, key=lambda chain: (chain.rerun_at, len(chain.ancestors), -chain.time))
 
 
@@ -119,7 +119,7 @@ class Join:
             fitting = runs
             while fitting := [run for run in fitting if run.job != chosen[-1].job and self._fit(run, chosen[-1])]:
                 own = [run for run in fitting if any(is_same_cycle(run, other) for other in chosen)]
-                chosen.append(max(own or fitting, key=lambda run: run.group))
+                chosen.append(max(own or fitting, key=lambda run: run.run_id))
             if len(chosen) == len(family):
                 cycles.append(Cycle(chosen))
         return sorted(cycles, key=lambda cycle: cycle.ended)
@@ -138,7 +138,7 @@ class Join:
         begins with its newest run of the `common` ancestors."""
 
         def began(each: ParentRun) -> TimeNs:
-            return max((group for job, group in each.ancestry.items() if job in common), default=0)
+            return max((run_id for job, run_id in each.ancestry.items() if job in common), default=0)
 
         if run.chain.backfill or outsider.at < max(began(run), run.at - self.dependency.window):
             return False
@@ -198,7 +198,7 @@ class Join:
     def _without_expired(self, runs: Collection[ParentRun]) -> list[ParentRun]:
         """Drop the current runs of unrelated parents if all runs of another parent are more than the window later."""
         queues: dict[str, list[ParentRun]] = {name: [] for name in self.kinship.lines}
-        for run in sorted(runs, key=lambda run: (run.at, run.group)):
+        for run in sorted(runs, key=lambda run: (run.at, run.run_id)):
             if not run.chain.past_time:
                 queues[run.job].append(run)
         expired: set[tuple[str, int]] = set()
@@ -225,7 +225,7 @@ class Join:
         """Return the waiting runs that the job's state has room for, oldest first."""
         counts = Counter[str]()
         ranked: list[tuple[int, ParentRun]] = []
-        for run in sorted(waiting, key=lambda run: (run.at, run.group), reverse=True):
+        for run in sorted(waiting, key=lambda run: (run.at, run.run_id), reverse=True):
             queue = "" if run.chain.past_time else run.job
             counts[queue] += 1
             if self._is_awaited(run):
@@ -237,4 +237,4 @@ class Join:
         leftovers = {run.key: run for rank, run in ranked if rank > 1 and run.job in self.kinship.related}
         kept = fit_into_record([run for _, run in ranked if run.key not in leftovers])
         kept += fit_into_record([*leftovers.values()], MAX_PARENT_RUNS_BYTES - json_size(kept))
-        return tuple(sorted(kept, key=lambda run: (run.at, run.group)))
+        return tuple(sorted(kept, key=lambda run: (run.at, run.run_id)))

@@ -22,7 +22,7 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
     results = run.node_results()
     parent = ParentRun(
         run.job,
-        run.group,
+        run.run_id,
         run.ended_at,
         scheduled_time=run.first.scheduled_time,
         status=run.status().value,

@@ -13,11 +13,11 @@ from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.admission.control import Verdict
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.results.counters import restore_counters
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.state.definitions import JobBacklog, find_renewal
-from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.backlog import BacklogSpan, decide_span, was_slow_to_count
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.planner.timing.follow_ups import keep_earlier_work
@@ -26,10 +26,10 @@ from dkronpy.core.values.units import TimeNs
 _MAX_DECISIONS_PER_PORTION = 20
 
 
-def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Adopt new edits while the step has room. A job that has to catch up first gets a ticket."""
-    for name in [*islice(scheduler.newly_edited, step.max_changes)]:
-        if not step.has_room(3):
+def adopt_edits(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
+    """Adopt new edits while the batch has room. A job that has to catch up first gets a ticket."""
+    for name in [*islice(scheduler.newly_edited, batch.max_changes)]:
+        if not batch.has_room(Cost.REQUEST):
             return
         del scheduler.newly_edited[name]
         if name not in scheduler.backlogs:
@@ -40,16 +40,16 @@ def adopt_edits(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         is_late = bool(spans) and spans[0].has_fire_until(now - ON_TIME_TOLERANCE_NS)
         ticket = Ticket(name, Work.BACKLOG, "late edit" if is_late else "edit")
         if not spans:
-            _adopt(scheduler, step, name, edits)
+            _adopt(scheduler, batch, name, edits)
         elif not is_late and scheduler.admit(spans[0].job) is Verdict.ADMITTED:
-            catch_up(scheduler, step, ticket, may_run=True)
+            catch_up(scheduler, batch, ticket, may_run=True)
         if name in scheduler.backlogs:
             scheduler.enqueue(ticket)
     if scheduler.cursor.sweeps and not scheduler.backlogs:
-        step.cursor = scheduler.cursor = replace(scheduler.cursor, sweeps=())
+        batch.cursor = scheduler.cursor = replace(scheduler.cursor, sweeps=())
 
 
-def catch_up(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+def catch_up(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run: bool) -> bool:
     """Decide a portion of the job's past fires. If none are left, adopt its edits."""
     name = ticket.job
     if name not in scheduler.backlogs:
@@ -57,10 +57,10 @@ def catch_up(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: 
     edits = scheduler.edits_to_adopt(name)
     if spans := scheduler.backlog_spans(name, edits):
         may_run = may_run or _holds_up_chain(scheduler, name)
-        if not _decide_portion(scheduler, step, ticket, spans[0], edits, may_run=may_run):
+        if not _decide_portion(scheduler, batch, ticket, spans[0], edits, may_run=may_run):
             return False
-    if not spans or (step.has_room(3) and not scheduler.backlog_spans(name, edits)):
-        _adopt(scheduler, step, name, edits)
+    if not spans or (batch.has_room(Cost.REQUEST) and not scheduler.backlog_spans(name, edits)):
+        _adopt(scheduler, batch, name, edits)
     if name in scheduler.backlogs:
         # After downtime, the jobs take turns. An edit is finished first, because the cursor waits for it.
         scheduler.enqueue(ticket._replace(due=scheduler.now) if ticket.source == "downtime" else ticket)
@@ -75,20 +75,20 @@ def _holds_up_chain(scheduler: SchedulerState, name: str) -> bool:
 
 
 def _decide_portion(
-    scheduler: SchedulerState, step: Step, ticket: Ticket, span: BacklogSpan, edits: Sequence[Edit], *, may_run: bool
+    scheduler: SchedulerState, batch: Batch, ticket: Ticket, span: BacklogSpan, edits: Sequence[Edit], *, may_run: bool
 ) -> bool:
     """Decide the span's oldest fires, and record the progress in the job's state. Return whether there was any."""
     now = scheduler.now
-    limit = min(step.max_changes - step.changes - 1, _MAX_DECISIONS_PER_PORTION if may_run else 1)
+    limit = min(batch.max_changes - batch.changes - 1, _MAX_DECISIONS_PER_PORTION if may_run else 1)
     decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
     if was_slow_to_count(span, decisions):
         scheduler.fair_queue.close(scheduler.flow_of(ticket))
     if decisions and decisions[0].reason is None and not may_run:
         return False
     for decision, following in zip_longest(decisions, decisions[1:]):
-        apply_decision(scheduler, step, decision, now)
+        apply_decision(scheduler, batch, decision, now)
         is_refused = following and following.reason is None and scheduler.admit(span.job) is not Verdict.ADMITTED
-        if is_refused or (following and not step.has_room(3)):  # A run on many nodes may fill the step.
+        if is_refused or (following and not batch.has_room(Cost.REQUEST)):  # A run on many nodes may fill the batch.
             position = decision.last or decision.fire
             break
     state = scheduler.state(ticket.job)
@@ -96,11 +96,11 @@ def _decide_portion(
         state = replace(state, adopting=AdoptionProgress(edits[-1].since, position))
     else:
         state = replace(state, decided=position)
-    step.set_state(scheduler.states, ticket.job, state)
+    batch.set_state(scheduler.states, ticket.job, state)
     return True
 
 
-def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edit]) -> None:
+def _adopt(scheduler: SchedulerState, batch: Batch, name: str, edits: Sequence[Edit]) -> None:
     """Switch the job to the last of these edits. All its past fires must have been decided."""
     backlog = scheduler.backlogs[name]
     state = scheduler.state(name)
@@ -138,7 +138,7 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     spent = state.spent and newest is not None and newest.ephemeral and not find_renewal(backlog.adopted, edits)
     state = replace(state, adopted=since, adopting=None, decided=decided, settled=settled, spent=spent)
     state = scheduler.observer.on_adopted(state, name, newest)
-    step.set_state(scheduler.states, name, state)  # `adopt` must not see the state of a deleted job of this name.
+    batch.set_state(scheduler.states, name, state)  # `adopt` must not see the state of a deleted job of this name.
     if newest is None:
         scheduler.forget(name)
     else:
@@ -151,7 +151,7 @@ def _adopt(scheduler: SchedulerState, step: Step, name: str, edits: Sequence[Edi
     # An ephemeral parent can't be deleted until its last dependent job has left it.
     parents = () if backlog.adopted is None else backlog.adopted.parents
     freed = [parent for parent in parents if parent not in scheduler.dependents]
-    step.finished_ephemeral_jobs += filter(scheduler.may_delete_itself, (name, *freed))
+    batch.finished_ephemeral_jobs += filter(scheduler.may_delete_itself, (name, *freed))
 
 
 def _apply_shadow_changes(state: JobState, definitions: Sequence[Job | None]) -> JobState:

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.placement.targeting import CandidateNodes
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import HOUR, TimeNs
 
 DISCOVERY_PERIOD_NS: Final = HOUR
@@ -36,8 +36,8 @@ class NodeLimitsRegistry:
             for node in [node for node in self.by_node if not candidates.knows(node)]:
                 self.update(node, NO_LIMITS)
 
-    def write(self, step: Step) -> None:
+    def write(self, batch: Batch) -> None:
         """Add the changed limits to the leader's next commit, while it has room."""
-        while self.unwritten and step.has_room(1):
+        while self.unwritten and batch.has_room(Cost.RECORD):
             node = self.unwritten.pop()
-            step.put("limits", node, self.by_node.get(node))
+            batch.put("limits", node, self.by_node.get(node))

@@ -3,11 +3,11 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from dkronpy.core.model.nodes.member import Member, with_limits
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.roster import NodeRoster
 from dkronpy.core.planner.placement.start_failures import StartFailures
 from dkronpy.core.planner.placement.targeting import CandidateNodes
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 
@@ -55,6 +55,6 @@ class PlannerNodes:
     def has_unwritten(self) -> bool:
         return bool(self.limits.unwritten or self.roster.unwritten)
 
-    def write(self, step: Step) -> None:
-        self.limits.write(step)
-        self.roster.write(step)
+    def write(self, batch: Batch) -> None:
+        self.limits.write(batch)
+        self.roster.write(batch)

@@ -10,8 +10,8 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.member import CONNECTION_TAG, Member, MemberStatus
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import DAY, HOUR, TimeNs
 
 MAX_EXPECTED_ABSENCE_NS: Final = HOUR
@@ -64,8 +64,8 @@ class NodeRoster:
         # An agent that dials out may be off every night. It is expected for as long as it counts as failed.
         return CONNECTION_TAG in node.tags or at - (node.away_since or at) <= MAX_EXPECTED_ABSENCE_NS
 
-    def write(self, step: Step) -> None:
+    def write(self, batch: Batch) -> None:
         """Add the changed nodes to the leader's next commit, while it has room."""
-        while self.unwritten and step.has_room(1):
+        while self.unwritten and batch.has_room(Cost.RECORD):
             name = self.unwritten.pop()
-            step.put("roster", name, self._nodes.get(name))
+            batch.put("roster", name, self._nodes.get(name))

@@ -140,7 +140,7 @@ def reset_counters(state: JobState, now: TimeNs) -> JobState:
         "last_good",
         "last_bad",
         "status",
-        "status_group",
+        "status_run_id",
         "status_time",
         "check",
     )

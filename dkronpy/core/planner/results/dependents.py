@@ -1,7 +1,7 @@
 """Triggers the jobs that depend on a run that has ended, and then removes the run from the store.
 
 The commit that ends a run also lists the dependent jobs to trigger, so a change of leader can't lose any. They start
-in that step if it has room, or else in the next ones. A job that needs several parents collects their runs in
+in that batch if it has room, or else in the next ones. A job that needs several parents collects their runs in
 `JobState.met`."""
 
 from collections.abc import Collection, Iterator, Sequence
@@ -11,25 +11,25 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ParentRun, Trigger
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.chains.graph import find_side_parents
 from dkronpy.core.planner.chains.kinship import Kinship
 from dkronpy.core.planner.chains.matching import Cycle, Join, inherit_chain
 from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record, with_side_runs
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 
-def remove_from_store(scheduler: SchedulerState, step: Step, run: Run) -> None:
+def remove_from_store(scheduler: SchedulerState, batch: Batch, run: Run) -> None:
     """Remove a run that is no longer needed. An ephemeral job that has succeeded is only deleted now, because the
     reports about its run need its definition."""
-    scheduler.runs.remove_run(run.job, run.group)
+    scheduler.runs.remove_run(run.job, run.run_id)
     scheduler.purges.resume(run.job)
-    step.drop_run(run.job, run.group)
+    batch.drop_run(run.job, run.run_id)
     was_awaited = run.may_have_run or scheduler.state(run.job).has_earlier_work(run.first.fire)
     if was_awaited and scheduler.may_delete_itself(run.job):
-        step.finished_ephemeral_jobs.append(run.job)
+        batch.finished_ephemeral_jobs.append(run.job)
 
 
 def remember_dependents(scheduler: SchedulerState, run: Run, *, success: bool) -> None:
@@ -49,38 +49,38 @@ def _is_condition_met(job: Job | None, parent: str, success: bool) -> bool:
     return dependency is not None and dependency.is_met_by(parent, success=success)
 
 
-def start_dependents(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Start the dependent jobs of runs that have ended, while the step has room. A run waits until the edits of its
+def start_dependents(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
+    """Start the dependent jobs of runs that have ended, while the batch has room. A run waits until the edits of its
     dependent jobs are adopted, because a job whose parents change forgets which conditions were met."""
     for ended_runs in scheduler.ended_runs.values():
         postponed: list[tuple[str, int]] = []
-        while ended_runs and step.has_room(3):
+        while ended_runs and batch.has_room(Cost.REQUEST):
             run = scheduler.runs[ended_runs[0]]
             if edited := [*filter(scheduler.has_unadopted_edit, run.dependents)]:
                 scheduler.await_backlog(edited[0])
                 postponed.append(ended_runs.popleft())
                 continue
-            _trigger_dependents(scheduler, step, run, now)
+            _trigger_dependents(scheduler, batch, run, now)
             if not run.dependents:
                 ended_runs.popleft()
         ended_runs.extendleft(reversed(postponed))
 
 
-def _trigger_dependents(scheduler: SchedulerState, step: Step, run: Run, now: TimeNs) -> None:
+def _trigger_dependents(scheduler: SchedulerState, batch: Batch, run: Run, now: TimeNs) -> None:
     parent = replace(as_parent_run(run, scheduler.known_job(run.job)), traceparent=scheduler.tracing.of_run(run.first))
-    while run.dependents and step.has_room(3):
+    while run.dependents and batch.has_room(Cost.REQUEST):
         name = run.dependents[0]
         run.dependents = run.dependents[1:]
         needs_nodes = name in scheduler.jobs and scheduler.jobs[name].same_node
         nodes = tuple(result.node for result in run.node_results()) if needs_nodes else ()
-        trigger_dependent(scheduler, step, name, replace(parent, nodes=nodes), now)
-    scheduler.runs.waiting_dependents.put((run.job, run.group), run.job, len(run.dependents))
-    step.put_run(run)
+        trigger_dependent(scheduler, batch, name, replace(parent, nodes=nodes), now)
+    scheduler.runs.waiting_dependents.put((run.job, run.run_id), run.job, len(run.dependents))
+    batch.put_run(run)
     if run.may_leave_store:
-        remove_from_store(scheduler, step, run)
+        remove_from_store(scheduler, batch, run)
 
 
-def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: ParentRun, at: TimeNs) -> None:
+def trigger_dependent(scheduler: SchedulerState, batch: Batch, name: str, parent: ParentRun, at: TimeNs) -> None:
     """Trigger a dependent job because a parent's run has met its condition. If other parents have yet to meet theirs,
     store the run in the job's state until then."""
     job = scheduler.jobs.get(name)
@@ -91,10 +91,10 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
     sides = [run for run in parent.chain.side_runs if run.job in needed]
     state = scheduler.state(name)
     if dependency.needs_only_one_parent:
-        _add_trigger(scheduler, step, name, [parent], inherit_chain([Cycle([with_side_runs(parent, sides)])]), at)
+        _add_trigger(scheduler, batch, name, [parent], inherit_chain([Cycle([with_side_runs(parent, sides)])]), at)
     elif scheduler.hold.active:
         # Another cluster is scheduling, and only that one knows the other parents' runs.
-        step.set_state(scheduler.states, name, replace(state, met=(*state.met, parent)))
+        batch.set_state(scheduler.states, name, replace(state, met=(*state.met, parent)))
     else:
         kinship = Kinship(dependency, scheduler.known_job)
         related = kinship.lines_of(kinship.related)
@@ -104,23 +104,23 @@ def trigger_dependent(scheduler: SchedulerState, step: Step, name: str, parent: 
             parent = join.note_sampled(state.met, parent)
         waiting, cycles = join.match(state.met, parent)
         parent_runs = join.limit([with_side_runs(run, sides) if run is parent else run for run in waiting])
-        step.set_state(scheduler.states, name, replace(state, met=parent_runs))
+        batch.set_state(scheduler.states, name, replace(state, met=parent_runs))
         if cycles:
             runs = {run.job: run for cycle in cycles for run in cycle.runs}
-            _add_trigger(scheduler, step, name, [runs[each] for each in dependency.names], inherit_chain(cycles), at)
+            _add_trigger(scheduler, batch, name, [runs[each] for each in dependency.names], inherit_chain(cycles), at)
 
 
 def _add_trigger(
-    scheduler: SchedulerState, step: Step, name: str, parents: Sequence[ParentRun], chain: ChainContext, at: TimeNs
+    scheduler: SchedulerState, batch: Batch, name: str, parents: Sequence[ParentRun], chain: ChainContext, at: TimeNs
 ) -> None:
     runs = fit_into_record([*(replace(run, chain=NO_CHAIN) for run in parents), *chain.side_runs])
     chain = replace(chain, side_runs=runs[len(parents) :])
-    by = ", ".join(f"{run.job}/{run.group}" for run in parents)
+    by = ", ".join(f"{run.job}/{run.run_id}" for run in parents)
     record = TriggerRecord(at, Trigger.PARENT, by, parents=runs[: len(parents)], chain=chain)
-    group = scheduler.unused_run_id(name, scheduler.now)
-    step.put_trigger(name, group, record)
-    scheduler.add_trigger(name, group, record)
-    scheduler.triggers.own.add((name, group))
+    run_id = scheduler.unused_run_id(name, scheduler.now)
+    batch.put_trigger(name, run_id, record)
+    scheduler.add_trigger(name, run_id, record)
+    scheduler.triggers.own.add((name, run_id))
 
 
 def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator[ParentRun]:
@@ -128,6 +128,6 @@ def runs_under_way(scheduler: SchedulerState, jobs: Collection[str]) -> Iterator
     for name in jobs:
         for run in scheduler.runs.of_job(name):
             if run.dependents or not run.is_complete:
-                yield ParentRun(name, run.group, chain=run.first.chain)
-        for group, chain in scheduler.triggers.chained.get(name, {}).items():
-            yield ParentRun(name, group, chain=chain)
+                yield ParentRun(name, run.run_id, chain=run.first.chain)
+        for run_id, chain in scheduler.triggers.chained.get(name, {}).items():
+            yield ParentRun(name, run_id, chain=chain)

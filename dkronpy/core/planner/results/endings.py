@@ -11,10 +11,11 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.options.checks import is_check
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.hooks import RunEnding
 from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
 from dkronpy.core.planner.reassign import reassign
@@ -23,58 +24,57 @@ from dkronpy.core.planner.results.dependents import remember_dependents, remove_
 from dkronpy.core.planner.results.executions import adds_to_result, mark_lost, plan_retry, with_result
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.fires import has_one_fire_left, next_fire
 from dkronpy.core.planner.timing.follow_ups import keep_earlier_work
 from dkronpy.core.values.units import TimeNs
 
 MAX_POSTPONED_RESULTS = 500
-"""A step that one large run has filled still takes more results of that run. This limits the search for them."""
+"""A batch that one large run has filled still takes more results of that run. This limits the search for them."""
 
 
-def apply_results(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Apply the results and starts in the inbox, while the step has room."""
+def apply_results(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
+    """Apply the results and starts in the inbox, while the batch has room."""
     inbox = scheduler.inbox
     postponed: list[ExecutionEnded] = []
     while inbox.ended and len(postponed) < MAX_POSTPONED_RESULTS:
         report = inbox.ended.popleft()
-        if step.has_room(4, scheduler.runs.of_execution(report.key)):
-            _apply_result(scheduler, step, report, now)
+        if batch.has_room(Cost.RESULT, scheduler.runs.of_execution(report.key)):
+            _apply_result(scheduler, batch, report, now)
         else:
             postponed.append(report)
-            if step.is_closed:
+            if batch.is_closed:
                 break
     inbox.ended.extendleft(reversed(postponed))
-    while inbox.lost and step.has_room(4, scheduler.runs.of_execution(inbox.lost[0][0])):
+    while inbox.lost and batch.has_room(Cost.RESULT, scheduler.runs.of_execution(inbox.lost[0][0])):
         key, error = inbox.lost.popleft()
         execution = scheduler.runs.execution(key)
         if execution is not None and not execution.state.is_final:
             lost = mark_lost(execution, now, error, job_is_check=_is_check(scheduler, execution))
-            end_execution(scheduler, step, lost, now)
-    _apply_starts(scheduler, step, now)
+            end_execution(scheduler, batch, lost, now)
+    _apply_starts(scheduler, batch, now)
 
 
-def _apply_starts(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def _apply_starts(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """Mark the executions as running that have not ended soon after their start."""
     inbox = scheduler.inbox
     due = (key for key, report in inbox.started.items() if report.at + inbox.start_report_delay <= now)
     # Only look at about as many as can fit, because a search through thousands would slow every step down.
-    for key in list(islice(due, step.max_changes + MAX_POSTPONED_RESULTS)):
-        if not step.has_room(1, scheduler.runs.of_execution(key)):
-            if step.is_closed:
+    for key in list(islice(due, batch.max_changes + MAX_POSTPONED_RESULTS)):
+        if not batch.has_room(Cost.RECORD, scheduler.runs.of_execution(key)):
+            if batch.is_closed:
                 break
             continue
         report = inbox.started.pop(key)
         execution = scheduler.runs.execution(key)
         if execution is not None and execution.state is ExecutionState.DISPATCHED:
             scheduler.nodes.start_failures.clear_node(execution.node)
-            replace_execution(scheduler, step, replace(execution, state=ExecutionState.RUNNING, started=report.at))
+            replace_execution(scheduler, batch, replace(execution, state=ExecutionState.RUNNING, started=report.at))
             if key in scheduler.kills:  # A kill that reached the node before the dispatch has had no effect.
                 scheduler.kills.unhandled.append(key)
 
 
-def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded, now: TimeNs) -> None:
+def _apply_result(scheduler: SchedulerState, batch: Batch, report: ExecutionEnded, now: TimeNs) -> None:
     # With an end in the future, later executions would not count as newer.
     if report.finished > now + MAX_CLOCK_SKEW_NS:
         report = replace(report, finished=now)
@@ -85,21 +85,21 @@ def _apply_result(scheduler: SchedulerState, step: Step, report: ExecutionEnded,
             scheduler.nodes.start_failures.clear_node(execution.node)
         elif report.was_declined:
             scheduler.nodes.start_failures.note_declined(report, now)
-            if reassign(scheduler, step, execution, report.error):
+            if reassign(scheduler, batch, execution, report.error):
                 execution = None
     if execution is None:
-        step.late_reports.append(report)
+        batch.late_reports.append(report)
     elif execution.state.is_final and not adds_to_result(execution, report):
-        step.repeated_results.append((execution, report))
+        batch.repeated_results.append((execution, report))
     else:
-        returned = scheduler.runs[execution.job, execution.group].returned_chars if report.data else 0
+        returned = scheduler.runs[execution.job, execution.run_id].returned_chars if report.data else 0
         result = with_result(execution, report, returned_chars=returned, job_is_check=_is_check(scheduler, execution))
         if execution.state.is_final:
-            results = step.results if execution.state is ExecutionState.LOST else step.repeated_results
+            results = batch.results if execution.state is ExecutionState.LOST else batch.repeated_results
             results.append((result, report))
-            replace_execution(scheduler, step, result)
+            replace_execution(scheduler, batch, result)
         else:
-            end_execution(scheduler, step, result, now, report)
+            end_execution(scheduler, batch, result, now, report)
 
 
 def _is_check(scheduler: SchedulerState, execution: Execution) -> bool:
@@ -108,7 +108,7 @@ def _is_check(scheduler: SchedulerState, execution: Execution) -> bool:
 
 
 def end_execution(
-    scheduler: SchedulerState, step: Step, result: Execution, now: TimeNs, report: ExecutionEnded | None = None
+    scheduler: SchedulerState, batch: Batch, result: Execution, now: TimeNs, report: ExecutionEnded | None = None
 ) -> None:
     """Record a result and what follows from it: counters, and a retry or the end of the run."""
     killed_by = scheduler.kills.pop(result.key, None)
@@ -118,8 +118,8 @@ def end_execution(
         elif result.state is ExecutionState.LOST:  # If its node returns, this is the sign to kill it after all.
             result = replace(result, ended_by=killed_by)
         scheduler.kills.forced.discard(result.key)
-        step.handled_requests.add(("kills", result.key))
-    run = scheduler.runs[result.job, result.group]
+        batch.handled_requests.add(("kills", result.key))
+    run = scheduler.runs[result.job, result.run_id]
     job = scheduler.job_of(result)
     refused = report is not None and report.refused
     if report is not None and report.state is ExecutionState.SUCCESS:  # The work is done, even if its data was lost.
@@ -131,20 +131,20 @@ def end_execution(
         no_retry_reason = "no attempt follows, because it was being killed"
     if no_retry_reason:
         result = replace(result, error="; ".join(filter(None, (result.error, no_retry_reason))))
-    step.results.append((result, report))
+    batch.results.append((result, report))
     run.put(result)
     before = scheduler.state(result.job)
     if job is not None and result.state is not ExecutionState.SKIPPED:
         state = count_execution(before, result, scheduler.digest_position(job.name))
         if result.success:
             state = scheduler.observer.on_succeeded(state, job, result)
-        step.set_state(scheduler.states, job.name, state)
+        batch.set_state(scheduler.states, job.name, state)
         if next_attempt is not None:
             run.put(next_attempt)
             heapq.heappush(scheduler.runs.retries, (next_attempt.not_before, next_attempt.key))
     if run.is_complete:
-        _end_run(scheduler, step, run, job, RunEnding(result, before, killed_by, report.cause if report else ""))
-    step.put_run(run)
+        _end_run(scheduler, batch, run, job, RunEnding(result, before, killed_by, report.cause if report else ""))
+    batch.put_run(run)
 
 
 def _next_attempt(
@@ -173,22 +173,22 @@ def _next_attempt(
     return next_attempt, ""
 
 
-def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, last: RunEnding | None) -> None:
+def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None, last: RunEnding | None) -> None:
     """End a run whose last execution has ended or was withdrawn: free its slot, and set the job's status."""
     scheduler.runs.end_run(run)
     if job is None:
         return
     if not run.may_have_run:
         if run.first.counts_as_missed:
-            step.set_state(scheduler.states, job.name, _state_after_miss(scheduler, job, run.first))
+            batch.set_state(scheduler.states, job.name, _state_after_miss(scheduler, job, run.first))
         return
     state = scheduler.state(job.name)
     status = run.status()
     success = status is JobStatus.SUCCESS
     newest = _is_newest(state, run.first)
     if newest:
-        group = min(run.group, scheduler.now)  # A run that started early must not hide later ones.
-        state = _with_status(state, job, run.first, status, group)
+        run_id = min(run.run_id, scheduler.now)  # A run that started early must not hide later ones.
+        state = _with_status(state, job, run.first, status, run_id)
         if state.check or any(execution.check for execution in run.executions.values()):
             state = replace(state, check=run.worst_check_status())
     # A rerun that mends only some of the failed nodes is neither a recovery nor another failure.
@@ -199,7 +199,7 @@ def _end_run(scheduler: SchedulerState, step: Step, run: Run, job: Job | None, l
         scheduler.timeline.remove(job.name)
     if state.earlier_work:
         state = keep_earlier_work(state, scheduler.runs.of_job(job.name))
-    step.set_state(scheduler.states, job.name, state)
+    batch.set_state(scheduler.states, job.name, state)
     remember_dependents(scheduler, run, success=success)
 
 
@@ -221,85 +221,85 @@ def _is_newest(state: JobState, run: Execution) -> bool:
     """Return whether the run's result becomes the job's status. A rerun ranks by the time that it works for. A
     backfill does not hide the failure of a later time."""
     if run.is_for_past:
-        is_older = run.chain_time < (state.status_time or state.status_group)
+        is_older = run.chain_time < (state.status_time or state.status_run_id)
         if run.chain.rerun_at:
-            return run.rerun_of == state.status_group or not is_older
+            return run.rerun_of == state.status_run_id or not is_older
         if is_older and state.status in (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED):
             return False
-    if max(run.group, run.last) >= state.status_group:
+    if max(run.run_id, run.last) >= state.status_run_id:
         return True
     return state.status_for_past and 0 < state.status_time < run.chain_time
 
 
-def _with_status(state: JobState, job: Job, run: Execution, status: JobStatus, group: int) -> JobState:
+def _with_status(state: JobState, job: Job, run: Execution, status: JobStatus, run_id: int) -> JobState:
     if run.origin is None:
         time = 0
     elif run.chain.by_hand:
-        time = state.status_time or state.status_group or job.created
+        time = state.status_time or state.status_run_id or job.created
     else:
         time = min(run.chain_time, run.decided)
-    return replace(state, status=status, status_group=group, status_time=time, status_for_past=run.is_for_past)
+    return replace(state, status=status, status_run_id=run_id, status_time=time, status_for_past=run.is_for_past)
 
 
-def withdraw_if_refused(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
+def withdraw_if_refused(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, now: TimeNs) -> bool:
     """Withdraw an unstarted execution that its node's newly announced limits forbid, and return whether it was
     withdrawn. A retry is still sent, so that the node's refusal explains why the failed run has no further attempt."""
     limits = scheduler.nodes.limits.by_node.get(execution.node)
     reason = "" if limits is None else limits.refusal(job.executor, job.executor_config)
     if not reason or execution.attempt > 1 or execution.key in scheduler.kills:
         return False
-    if reassign(scheduler, step, execution, reason):
+    if reassign(scheduler, batch, execution, reason):
         return True
-    run = scheduler.runs[execution.job, execution.group]
+    run = scheduler.runs[execution.job, execution.run_id]
     if len(run.executions) == 1:
         missing = Blocker(Reason.NO_TARGET, executor_obstacle(job, [(execution.node, reason)]))
         result = missing.apply_to(execution, ExecutionState.SKIPPED, finished=now)
-        end_execution(scheduler, step, result, now)
-        count_missed(scheduler, step, result)
+        end_execution(scheduler, batch, result, now)
+        count_missed(scheduler, batch, result)
     else:
-        withdraw(scheduler, step, job, execution)
+        withdraw(scheduler, batch, job, execution)
     return True
 
 
-def withdraw(scheduler: SchedulerState, step: Step, job: Job, execution: Execution) -> None:
+def withdraw(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution) -> None:
     """Remove an unstarted execution, without a record, from a run that has others."""
-    run = scheduler.runs[execution.job, execution.group]
+    run = scheduler.runs[execution.job, execution.run_id]
     run.remove(execution.key)
     if run.is_complete:
-        _end_run(scheduler, step, run, job, None)
-    step.put_run(run)
+        _end_run(scheduler, batch, run, job, None)
+    batch.put_run(run)
     if run.may_leave_store:
-        remove_from_store(scheduler, step, run)
+        remove_from_store(scheduler, batch, run)
 
 
-def count_missed(scheduler: SchedulerState, step: Step, result: Execution) -> None:
+def count_missed(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:
     """Count a run that should have taken place and did not. The job counts as failed until a newer run succeeds. Its
     check status doesn't change."""
     job = scheduler.job_of(result)
     if job is not None:
         state = _state_after_miss(scheduler, job, result)
-        step.set_state(scheduler.states, job.name, count_execution(state, result, scheduler.digest_position(job.name)))
+        batch.set_state(scheduler.states, job.name, count_execution(state, result, scheduler.digest_position(job.name)))
 
 
 def _state_after_miss(scheduler: SchedulerState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a missed run, which is not counted yet."""
     state = scheduler.state(job.name)
-    group = max(result.group, result.last)
+    run_id = max(result.run_id, result.last)
     newest = _is_newest(state, result)
     if newest:
-        state = _with_status(state, job, result, JobStatus.FAILED, group)
+        state = _with_status(state, job, result, JobStatus.FAILED, run_id)
     return scheduler.observer.on_missed(state, job, result, newest=newest)
 
 
-def replace_execution(scheduler: SchedulerState, step: Step, execution: Execution) -> None:
-    run = scheduler.runs[execution.job, execution.group]
+def replace_execution(scheduler: SchedulerState, batch: Batch, execution: Execution) -> None:
+    run = scheduler.runs[execution.job, execution.run_id]
     run.put(execution)
-    step.put_run(run)
+    batch.put_run(run)
 
 
-def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
+def remove_archived_runs(scheduler: SchedulerState, batch: Batch) -> None:
     """Remove the runs that the history now holds, and whose reports (mails, webhooks) have been sent."""
-    while scheduler.inbox.archived and step.has_room(1):
+    while scheduler.inbox.archived and batch.has_room(Cost.RECORD):
         execution = scheduler.inbox.archived.popleft()
         key = execution.key
         run = scheduler.runs.of_execution(key)
@@ -308,6 +308,6 @@ def remove_archived_runs(scheduler: SchedulerState, step: Step) -> None:
             continue
         run.archived.add(key)
         if run.external and key in run.reports_sent:  # The run stays in the store, and the next leader must know.
-            step.put_run(run)
+            batch.put_run(run)
         if run.may_leave_store:
-            remove_from_store(scheduler, step, run)
+            remove_from_store(scheduler, batch, run)

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job, RetryTarget
 from dkronpy.core.model.nodes.member import Member
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey, Inventory
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, tells_of_lost_data
+from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, tells_of_lost_data
 from dkronpy.core.options.checks import CheckStatus, check_status
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
 from dkronpy.core.values.units import TimeNs
@@ -124,19 +124,23 @@ def plan_retry(
     node = failed.node
     if job.retry.on is RetryTarget.ANY:
         nodes = matching_node_names(job.tags, capable_members(job, members)) or [failed.node]
-        nodes = [name for name in nodes if (failed.job, failed.group, failed.attempt + 1, name) not in used_keys]
+        nodes = [
+            name for name in nodes if ExecutionKey(failed.job, failed.run_id, failed.attempt + 1, name) not in used_keys
+        ]
         others = [name for name in nodes if name != failed.node] or ([] if refused else nodes)
         if not others:
             return None
         choice = [name for name in others if name in reachable] or others
-        node = choice[failed.group % len(choice)]
+        node = choice[failed.run_id % len(choice)]
     elif refused or failed.state in (ExecutionState.LOST, ExecutionState.MISSED):
         return None
-    if (failed.job, failed.group, failed.attempt + 1, node) in used_keys:  # The job had `on: any` until recently.
+    if (
+        ExecutionKey(failed.job, failed.run_id, failed.attempt + 1, node) in used_keys
+    ):  # The job had `on: any` until recently.
         return None
     return Execution(
         job=failed.job,
-        group=failed.group,
+        run_id=failed.run_id,
         attempt=failed.attempt + 1,
         node=node,
         state=ExecutionState.QUEUED,

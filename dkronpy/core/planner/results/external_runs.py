@@ -9,15 +9,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger, TriggerOrigin
+from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
+from dkronpy.core.planner.batch import Batch, Cost, Decision
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results.dependents import remove_from_store
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.host_reports import EXTERNAL_RUN_RETENTION_NS
-from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS, next_fire
@@ -65,10 +65,11 @@ def is_reported(scheduler: SchedulerState, name: str, fire: TimeNs) -> bool:
 # ---- Reports from hosts.
 
 
-def apply_reports(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Apply what hosts have reported, while the step has room. A report waits until the fires before it are decided."""
+def apply_reports(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
+    """Apply what hosts have reported, while the batch has room. A report waits until the fires before it are
+    decided."""
     postponed: list[tuple[str, str]] = []
-    while scheduler.reports.unhandled and step.has_room(4):
+    while scheduler.reports.unhandled and batch.has_room(Cost.RESULT):
         name, id = scheduler.reports.unhandled.popleft()
         report = scheduler.reports.get((name, id))
         if report is None:
@@ -76,24 +77,24 @@ def apply_reports(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         if scheduler.awaits_edit(name, report.at):
             postponed.append((name, id))
         else:
-            _apply_report(scheduler, step, name, id, report, now)
+            _apply_report(scheduler, batch, name, id, report, now)
     scheduler.reports.unhandled.extendleft(reversed(postponed))
 
 
-def _apply_report(scheduler: SchedulerState, step: Step, name: str, id: str, report: HostReport, now: TimeNs) -> None:
-    run = scheduler.runs.get((name, report.group))
+def _apply_report(scheduler: SchedulerState, batch: Batch, name: str, id: str, report: HostReport, now: TimeNs) -> None:
+    run = scheduler.runs.get((name, report.run_id))
     job = scheduler.jobs.get(name)
     if run is None:
         if job is None or report.at < job.created or not job.is_external:
-            _delete_report(scheduler, step, name, id)
+            _delete_report(scheduler, batch, name, id)
             return
         if not report.host:  # Only output has arrived so far.
-            scheduler.reports.check_later(name, report.group, id, now)
+            scheduler.reports.check_later(name, report.run_id, id, now)
             return
-        run = _add_reported_run(scheduler, step, job, id, report, now)
+        run = _add_reported_run(scheduler, batch, job, id, report, now)
     execution = run.first
     if execution.reported != id:  # Two runs got the same id, which is next to impossible.
-        _delete_report(scheduler, step, name, id)
+        _delete_report(scheduler, batch, name, id)
     elif execution.state.is_final and not (execution.state is ExecutionState.LOST and report.finished is not None):
         return
     elif report.finished is not None:
@@ -110,12 +111,14 @@ def result_from_report(key: ExecutionKey, report: HostReport) -> ExecutionEnded:
     return replace(result, size=report.output_size, usage=report.usage, cause=report.cause)
 
 
-def _add_reported_run(scheduler: SchedulerState, step: Step, job: Job, id: str, report: HostReport, now: TimeNs) -> Run:
+def _add_reported_run(
+    scheduler: SchedulerState, batch: Batch, job: Job, id: str, report: HostReport, now: TimeNs
+) -> Run:
     started = report.started or report.finished or report.at
-    fire, missed = _match_fire(scheduler, step, job, report, now)
+    fire, missed = _match_fire(scheduler, batch, job, report, now)
     execution = Execution(
         job.name,
-        report.group,
+        report.run_id,
         attempt=1,
         node=report.host,
         state=ExecutionState.RUNNING,
@@ -131,15 +134,15 @@ def _add_reported_run(scheduler: SchedulerState, step: Step, job: Job, id: str, 
     )
     run = Run([execution])
     state = scheduler.state(job.name)
-    if missed and run.group < missed == state.status_group:  # The job's status now depends on this run instead.
-        step.set_state(scheduler.states, job.name, replace(state, status_group=run.group))
+    if missed and run.run_id < missed == state.status_run_id:  # The job's status now depends on this run instead.
+        batch.set_state(scheduler.states, job.name, replace(state, status_run_id=run.run_id))
     scheduler.add_run(run)
-    step.put_run(run)
-    step.decided.append(run.first)
+    batch.put_run(run)
+    batch.decided.append(run.first)
     return run
 
 
-def _match_fire(scheduler: SchedulerState, step: Step, job: Job, report: HostReport, now: TimeNs) -> tuple[int, int]:
+def _match_fire(scheduler: SchedulerState, batch: Batch, job: Job, report: HostReport, now: TimeNs) -> tuple[int, int]:
     """Find the fire that a run belongs to, and remove its placeholder or record.
 
     Return the fire, or 0 if the run has none, and the group of the missed record that the run replaces, or 0."""
@@ -159,7 +162,7 @@ def _match_fire(scheduler: SchedulerState, step: Step, job: Job, report: HostRep
     if fire:
         if fire in waiting:
             scheduler.runs.dequeue(waiting[fire])
-            step.drop_run(job.name, waiting[fire].group)
+            batch.drop_run(job.name, waiting[fire].run_id)
         return fire, 0
     # No fire is open. The report may be late for a fire that was recorded as missed, in the history or in the store.
     decided = [run.first for run in scheduler.runs.of_job(job.name)]
@@ -168,9 +171,9 @@ def _match_fire(scheduler: SchedulerState, step: Step, job: Job, report: HostRep
     if newest is None or newest.fire < missed:
         return missed, missed
     if newest.state is ExecutionState.MISSED and newest.reason == Reason.NO_REPORT and newest.count == 1:
-        scheduler.runs.remove_run(job.name, newest.group)
-        step.drop_run(job.name, newest.group)
-        return newest.fire, newest.group
+        scheduler.runs.remove_run(job.name, newest.run_id)
+        batch.drop_run(job.name, newest.run_id)
+        return newest.fire, newest.run_id
     return 0, 0
 
 
@@ -198,26 +201,26 @@ def early_start_allowance(schedule: Schedule | None, job: Job, started: TimeNs) 
 # ---- Runs that have ended, or never will.
 
 
-def check_external_runs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def check_external_runs(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """Mark overdue external runs as lost, and remove finished ones once no further report is expected."""
-    while scheduler.reports.checks and scheduler.reports.checks[0][0] <= now and step.has_room(4):
-        _, name, group, id = scheduler.reports.checks.popleft()
-        run = scheduler.runs.get((name, group))
+    while scheduler.reports.checks and scheduler.reports.checks[0][0] <= now and batch.has_room(Cost.RESULT):
+        _, name, run_id, id = scheduler.reports.checks.popleft()
+        run = scheduler.runs.get((name, run_id))
         if run is None:
             report = scheduler.reports.get((name, id))
             if report is None:
                 continue
             if name not in scheduler.jobs or report.at + EXTERNAL_RUN_TIMEOUT_NS < now:
-                _delete_report(scheduler, step, name, id)
+                _delete_report(scheduler, batch, name, id)
                 continue
         elif run.is_complete:
             if _may_leave_store(scheduler, run, now):
-                remove_from_store(scheduler, step, run)
-                _delete_report(scheduler, step, name, id)
+                remove_from_store(scheduler, batch, run)
+                _delete_report(scheduler, batch, name, id)
                 continue
         elif (execution := run.first).reported and (error := _lost_reason(scheduler, execution, now)):
             scheduler.inbox.lost.append((execution.key, error))
-        scheduler.reports.check_later(name, group, id, now)
+        scheduler.reports.check_later(name, run_id, id, now)
 
 
 def _may_leave_store(scheduler: SchedulerState, run: Run, now: TimeNs) -> bool:
@@ -239,6 +242,6 @@ def _lost_reason(scheduler: SchedulerState, execution: Execution, now: TimeNs) -
     return f"{execution.node} has not reported its end within {format_duration(timeout)}"
 
 
-def _delete_report(scheduler: SchedulerState, step: Step, name: str, id: str) -> None:
+def _delete_report(scheduler: SchedulerState, batch: Batch, name: str, id: str) -> None:
     if scheduler.reports.pop((name, id), None) is not None:
-        step.handled_requests.add(("hostreports", (name, id)))
+        batch.handled_requests.add(("hostreports", (name, id)))

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import ImportedRuns
 from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.results.counters import count_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.state_table import DigestPosition
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 MAX_RUNS_PER_IMPORT: Final = 500
@@ -43,16 +43,16 @@ def split_import_requests(executions: Iterable[Execution]) -> Iterator[ImportedR
         yield ImportedRuns(tuple(batch))
 
 
-def count_imported(scheduler: SchedulerState, step: Step) -> None:
-    """Add the waiting imported runs to their jobs' statistics, while the step has room."""
+def count_imported(scheduler: SchedulerState, batch: Batch) -> None:
+    """Add the waiting imported runs to their jobs' statistics, while the batch has room."""
     for name in list(scheduler.jobs_ready_for_import()):
-        if not step.has_room(2):
+        if not batch.has_room(Cost.RUN):
             return
         runs = scheduler.imported_runs.pop(name).executions
-        step.handled_requests.add(("imported", name))
+        batch.handled_requests.add(("imported", name))
         if name in scheduler.jobs:
             state = _count_new_runs(scheduler.state(name), runs, scheduler.digest_position(name))
-            step.set_state(scheduler.states, name, state)
+            batch.set_state(scheduler.states, name, state)
 
 
 def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: DigestPosition) -> JobState:
@@ -62,13 +62,13 @@ def _count_new_runs(state: JobState, runs: Sequence[Execution], digested: Digest
         state = count_execution(state, run, digested)
     if not new:
         return state
-    newest = max(new, key=lambda run: run.group)
-    if newest.group > state.status_group:
+    newest = max(new, key=lambda run: run.run_id)
+    if newest.run_id > state.status_run_id:
         status = JobStatus.SUCCESS if newest.success else JobStatus.FAILED
-        state = replace(state, status=status, status_group=newest.group, status_time=0)
+        state = replace(state, status=status, status_run_id=newest.run_id, status_time=0)
     return replace(state, imported=_import_position(new[-1]))
 
 
 def _import_position(run: Execution) -> tuple[TimeNs, str]:
     """Return the sort key of an imported run: its end time and its id."""
-    return run.finished or run.started or run.group, run.reported or run.id
+    return run.finished or run.started or run.run_id, run.reported or run.id

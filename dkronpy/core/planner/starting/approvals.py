@@ -7,50 +7,50 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, RunApproval
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results.endings import replace_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.decisions import find_blocker
 from dkronpy.core.planner.starting.queued import skip_queued_run
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 
-def apply_answers(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def apply_answers(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """An answer is deleted in the commit that applies it, and is dropped if its run no longer waits for one."""
     answers = scheduler.inbox.answers
-    while answers and step.has_room(3):
-        name, group, answer = answers.popleft()
-        step.handled_requests.add(("answers", (name, group)))
-        if group in scheduler.queue.unapproved.get(name, ()):
-            _apply_answer(scheduler, step, scheduler.runs.placeholder(name, group), answer, now)
+    while answers and batch.has_room(Cost.REQUEST):
+        name, run_id, answer = answers.popleft()
+        batch.handled_requests.add(("answers", (name, run_id)))
+        if run_id in scheduler.queue.unapproved.get(name, ()):
+            _apply_answer(scheduler, batch, scheduler.runs.placeholder(name, run_id), answer, now)
 
 
-def _apply_answer(scheduler: SchedulerState, step: Step, run: Execution, answer: ApprovalAnswer, now: TimeNs) -> None:
+def _apply_answer(scheduler: SchedulerState, batch: Batch, run: Execution, answer: ApprovalAnswer, now: TimeNs) -> None:
     run = replace(run, approval=RunApproval(answer.revision, answer.at, answer.by, answer.comment), not_before=0)
     if not answer.approves:
         why = ": ".join(filter(None, (f"{answer.by} rejected it", answer.comment)))
-        skip_queued_run(scheduler, step, run, Blocker(Reason.REJECTED, why), now)
+        skip_queued_run(scheduler, batch, run, Blocker(Reason.REJECTED, why), now)
         return
     job = scheduler.job_of(run)
     blocker = Blocker(Reason.PAUSED) if scheduler.is_paused else job and find_blocker(scheduler, job, new=False)
-    scheduler.queue.remove(run.job, run.group)
-    replace_execution(scheduler, step, blocker.apply_to(run, ExecutionState.QUEUED) if blocker else run)
-    scheduler.queue.add(run.job, run.group, for_past=run.is_for_past)
+    scheduler.queue.remove(run.job, run.run_id)
+    replace_execution(scheduler, batch, blocker.apply_to(run, ExecutionState.QUEUED) if blocker else run)
+    scheduler.queue.add(run.job, run.run_id, for_past=run.is_for_past)
 
 
-def end_outdated_requests(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def end_outdated_requests(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """End the runs that wait for the approval of a definition that has been replaced or deleted."""
     queue = scheduler.queue
     for name in [*queue.to_review]:
         # While edits wait, a run may be for a newer definition than the adopted one. The adoption asks again.
-        for group in () if name in scheduler.backlogs else [*queue.unapproved.get(name, ())]:
-            run = scheduler.runs.placeholder(name, group)
+        for run_id in () if name in scheduler.backlogs else [*queue.unapproved.get(name, ())]:
+            run = scheduler.runs.placeholder(name, run_id)
             job = scheduler.job_of(run)
             if job is not None and run.approval is not None and run.approval.revision == job.since:
                 continue
-            if not step.has_room(2):
+            if not batch.has_room(Cost.RUN):
                 return
             reason = Reason.DELETED if job is None else Reason.DISABLED if job.disabled else Reason.JOB_CHANGED
-            skip_queued_run(scheduler, step, run, Blocker(reason), now)
+            skip_queued_run(scheduler, batch, run, Blocker(reason), now)
         del queue.to_review[name]

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.admission.fair_queue import Ticket
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, unsent_deadline
 from dkronpy.core.planner.reassign import reassign, reassign_retry
 from dkronpy.core.planner.results import endings
@@ -19,7 +20,6 @@ from dkronpy.core.planner.results.executions import mark_lost
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.decisions import dispatch_execution, find_edit_blocker
 from dkronpy.core.planner.starting.queued import is_stopped_by_disabling
-from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires
 from dkronpy.core.values.units import MINUTE, TimeNs
 
@@ -34,38 +34,38 @@ def enqueue_due_retries(scheduler: SchedulerState, now: TimeNs) -> None:
         scheduler.enqueue(Ticket.for_retry(key))
 
 
-def start_retry(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+def start_retry(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run: bool) -> bool:
     key = ticket.execution
     execution = scheduler.runs.execution(key)
     if execution is None or not (execution.state is ExecutionState.QUEUED or execution.is_unsent):
         return True  # It has ended while it waited.
-    if not (may_run and step.has_room(4, scheduler.runs.of_execution(key))):
+    if not (may_run and batch.has_room(Cost.RESULT, scheduler.runs.of_execution(key))):
         return False
     scheduler.inbox.resend.pop(key, None)  # If its node has just reconnected, it must not get the retry twice.
-    (_resend if execution.is_unsent else _send_retry)(scheduler, step, execution, scheduler.now)
+    (_resend if execution.is_unsent else _send_retry)(scheduler, batch, execution, scheduler.now)
     return True
 
 
-def _send_retry(scheduler: SchedulerState, step: Step, retry: Execution, now: TimeNs) -> None:
+def _send_retry(scheduler: SchedulerState, batch: Batch, retry: Execution, now: TimeNs) -> None:
     job = scheduler.job_of(retry)
     if job is None:
         result = replace(retry, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
-        endings.end_execution(scheduler, step, result, now)
-    elif not _end_if_undispatchable(scheduler, step, job, retry, now):
+        endings.end_execution(scheduler, batch, result, now)
+    elif not _end_if_undispatchable(scheduler, batch, job, retry, now):
         spool = scheduler.nodes.spools.get(retry.node, "")
         sent = replace(retry, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
-        endings.replace_execution(scheduler, step, sent)
-        if not reassign_retry(scheduler, step, job, sent):
-            dispatch_execution(scheduler, step, job, sent)
+        endings.replace_execution(scheduler, batch, sent)
+        if not reassign_retry(scheduler, batch, job, sent):
+            dispatch_execution(scheduler, batch, job, sent)
 
 
-def resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def resend_dispatches(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """Send the dispatches that their nodes don't have, unless it is too late."""
     resend = scheduler.inbox.resend
     # A node's refusal may still wait in the inbox. It will reassign the execution, so sending the dispatch again would
     # start it on two nodes.
     reported = {report.key for report in scheduler.inbox.ended} if resend else ()
-    while resend and step.has_room(4, scheduler.runs.of_execution(next(iter(resend)))):
+    while resend and batch.has_room(Cost.RESULT, scheduler.runs.of_execution(next(iter(resend)))):
         key = next(iter(resend))
         del resend[key]
         execution = scheduler.runs.execution(key)
@@ -74,36 +74,36 @@ def resend_dispatches(scheduler: SchedulerState, step: Step, now: TimeNs) -> Non
         if execution.attempt > 1 and execution.is_unsent:  # It came due while its node was absent.
             scheduler.enqueue(Ticket.for_retry(key))
         else:
-            _resend(scheduler, step, execution, now)
+            _resend(scheduler, batch, execution, now)
 
 
-def _resend(scheduler: SchedulerState, step: Step, execution: Execution, now: TimeNs) -> None:
+def _resend(scheduler: SchedulerState, batch: Batch, execution: Execution, now: TimeNs) -> None:
     job = scheduler.job_of(execution) or tried_definition(scheduler.state(execution.job))
-    if execution.is_unsent and execution.attempt == 1 and _handle_absence(scheduler, step, job, execution, now):
+    if execution.is_unsent and execution.attempt == 1 and _handle_absence(scheduler, batch, job, execution, now):
         return
     spool = scheduler.nodes.spools.get(execution.node)
     if spool is None or execution.spool not in ("", spool):
         return  # The node has disconnected. It will list its executions when it reconnects.
     if job is None:
-        _withdraw_for_deleted_job(scheduler, step, execution, now)
+        _withdraw_for_deleted_job(scheduler, batch, execution, now)
         return
-    if _end_if_undispatchable(scheduler, step, job, execution, now):
+    if _end_if_undispatchable(scheduler, batch, job, execution, now):
         return
-    if endings.withdraw_if_refused(scheduler, step, job, execution, now):
+    if endings.withdraw_if_refused(scheduler, batch, job, execution, now):
         return
     fault = scheduler.nodes.start_failures.without_runner.get(execution.node)
-    if fault and reassign(scheduler, step, execution, fault):
+    if fault and reassign(scheduler, batch, execution, fault):
         return
     if not execution.spool:
         execution = replace(execution, spool=spool)
-        endings.replace_execution(scheduler, step, execution)
-    dispatch_execution(scheduler, step, job, execution)
+        endings.replace_execution(scheduler, batch, execution)
+    dispatch_execution(scheduler, batch, job, execution)
 
 
-def _handle_absence(scheduler: SchedulerState, step: Step, job: Job | None, unsent: Execution, now: TimeNs) -> bool:
+def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, unsent: Execution, now: TimeNs) -> bool:
     """If an unsent execution's node is out of service, move, withdraw, hold or miss the execution, and return True."""
     if job is None:
-        _withdraw_for_deleted_job(scheduler, step, unsent, now)
+        _withdraw_for_deleted_job(scheduler, batch, unsent, now)
         return True
     try:
         matches = scheduler.nodes.candidates.for_job(job)
@@ -112,7 +112,7 @@ def _handle_absence(scheduler: SchedulerState, step: Step, job: Job | None, unse
     node = unsent.node
     if node in matches.alive or node in dict(matches.refusing) or not scheduler.nodes.candidates.knows(node):
         return False
-    if reassign(scheduler, step, unsent, "it was away"):
+    if reassign(scheduler, batch, unsent, "it was away"):
         return True
     if node in matches.awaited:
         until = unsent_deadline(scheduler, job, unsent)
@@ -120,12 +120,12 @@ def _handle_absence(scheduler: SchedulerState, step: Step, job: Job | None, unse
         if now < until and is_wanted and not _is_in_the_way(scheduler, job, unsent, now):
             heapq.heappush(scheduler.runs.retries, (min(until, now + ABSENCE_CHECK_INTERVAL_NS), unsent.key))
             return True
-    elif len(scheduler.runs[unsent.job, unsent.group].executions) > 1:  # It was drained, removed or given other tags.
-        endings.withdraw(scheduler, step, job, unsent)
+    elif len(scheduler.runs[unsent.job, unsent.run_id].executions) > 1:  # It was drained, removed or given other tags.
+        endings.withdraw(scheduler, batch, job, unsent)
         return True
     elif node in scheduler.nodes.spools:
         return False
-    endings.end_execution(scheduler, step, mark_lost(unsent, now, ""), now)
+    endings.end_execution(scheduler, batch, mark_lost(unsent, now, ""), now)
     return True
 
 
@@ -138,7 +138,7 @@ def _is_in_the_way(scheduler: SchedulerState, job: Job, unsent: Execution, now: 
         (not job.may_overlap and job.name in scheduler.queue.by_job)
         or (bool(job.concurrency_groups) and scheduler.queue.has_waiters(job.concurrency_groups, scheduler.jobs))
         or not scheduler.admission.has_share(job, importance=0)
-        or any(map(_has_failed, scheduler.runs[unsent.job, unsent.group].last_attempts()))
+        or any(map(_has_failed, scheduler.runs[unsent.job, unsent.run_id].last_attempts()))
     )
 
 
@@ -147,29 +147,31 @@ def _has_failed(execution: Execution) -> bool:
     return state.is_final and state.may_have_run and state is not ExecutionState.SUCCESS
 
 
-def _withdraw_for_deleted_job(scheduler: SchedulerState, step: Step, execution: Execution, now: TimeNs) -> None:
+def _withdraw_for_deleted_job(scheduler: SchedulerState, batch: Batch, execution: Execution, now: TimeNs) -> None:
     """Skip an execution that its node never got, and whose job is gone.
 
     A fire that a wrong clock has dispatched early is forgotten instead. Its record would outlive the job's
     history, and a new job of this name must be able to run the fire when it is due."""
-    run = scheduler.runs[execution.job, execution.group]
+    run = scheduler.runs[execution.job, execution.run_id]
     state = scheduler.state(execution.job)
     early = early_fires(state)
     is_sole_execution = execution.trigger is Trigger.SCHEDULE and execution.attempt == len(run.executions) == 1
     if state.early is not None and is_sole_execution and execution.fire > now and contains_fire(early, execution.fire):
         others = replace(state.early, fires=pack_fires(fire for fire in early if fire != execution.fire))
-        step.set_state(scheduler.states, execution.job, replace(state, early=others))
+        batch.set_state(scheduler.states, execution.job, replace(state, early=others))
         scheduler.runs.end_run(run)
-        remove_from_store(scheduler, step, run)
+        remove_from_store(scheduler, batch, run)
     else:
         endings.end_execution(
-            scheduler, step, Blocker(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
+            scheduler, batch, Blocker(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
         )
 
 
-def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, execution: Execution, now: TimeNs) -> bool:
+def _end_if_undispatchable(
+    scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, now: TimeNs
+) -> bool:
     """End the execution if it may no longer be dispatched, and return whether it was ended."""
-    has_begun = execution.attempt > 1 or len(scheduler.runs[execution.job, execution.group].executions) > 1
+    has_begun = execution.attempt > 1 or len(scheduler.runs[execution.job, execution.run_id].executions) > 1
     if execution.key in scheduler.kills:
         result = killed_before_start(execution, now)
     elif not has_begun and is_stopped_by_disabling(scheduler, job, execution):
@@ -182,7 +184,7 @@ def _end_if_undispatchable(scheduler: SchedulerState, step: Step, job: Job, exec
         result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, ExecutionState.MISSED, finished=now)
     else:
         return False
-    endings.end_execution(scheduler, step, result, now)
+    endings.end_execution(scheduler, batch, result, now)
     return True
 
 

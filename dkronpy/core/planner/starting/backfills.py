@@ -11,12 +11,12 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Backfill, BackfillProgress
 from dkronpy.core.model.runs.execution import Execution, Reason, Trigger, TriggerOrigin
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
+from dkronpy.core.planner.batch import Batch, Cost, Decision
 from dkronpy.core.planner.chains.graph import find_steps
 from dkronpy.core.planner.missing_nodes import find_nodes, next_queued_run
 from dkronpy.core.planner.results.dependents import runs_under_way
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.decisions import apply_decision, find_blocker
-from dkronpy.core.planner.step import Decision, Step
 from dkronpy.core.planner.timing.fires import schedule_env
 from dkronpy.core.values.units import TimeNs
 
@@ -27,10 +27,10 @@ def backfill_progress(backfill: Backfill, state: JobState) -> BackfillProgress:
     return BackfillProgress(backfill.since) if progress is None or progress.since != backfill.since else progress
 
 
-def check_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def check_backfills(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """Enqueue the backfills that can start a run, and end those that are complete."""
     for name, backfill in list(scheduler.backfills.items()):
-        if (job := _job_to_backfill(scheduler, name)) is None or not step.has_room(3):
+        if (job := _job_to_backfill(scheduler, name)) is None or not batch.has_room(Cost.REQUEST):
             continue
         progress = old_progress = backfill_progress(backfill, scheduler.state(name))
         if job.shadow:
@@ -42,22 +42,24 @@ def check_backfills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
         elif Ticket(name, Work.BACKFILL, name) not in scheduler.fair_queue and _next_fire(scheduler, job) is not None:
             scheduler.enqueue(Ticket(name, Work.BACKFILL, name))
         if progress != old_progress:
-            step.set_state(scheduler.states, name, replace(scheduler.state(name), backfill=progress))
+            batch.set_state(scheduler.states, name, replace(scheduler.state(name), backfill=progress))
 
 
-def start_backfill_run(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+def start_backfill_run(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run: bool) -> bool:
     name = ticket.job
     if (job := _job_to_backfill(scheduler, name)) is None or (fire := _next_fire(scheduler, job)) is None:
         return True
     if may_run:
         backfill = scheduler.backfills[name]
-        group = scheduler.unused_run_id(name, scheduler.now)
+        run_id = scheduler.unused_run_id(name, scheduler.now)
         origin = TriggerOrigin(backfill.by, backfill.since)
-        decision = Decision(job, fire, Trigger.BACKFILL, group=group, env=schedule_env(job, fire), origin=origin)
-        apply_decision(scheduler, step, decision, scheduler.now)
+        decision = Decision(job, fire, Trigger.BACKFILL, run_id=run_id, env=schedule_env(job, fire), origin=origin)
+        apply_decision(scheduler, batch, decision, scheduler.now)
         state = scheduler.state(name)
         progress = backfill_progress(backfill, state)
-        step.set_state(scheduler.states, name, replace(state, backfill=replace(progress, started=progress.started + 1)))
+        batch.set_state(
+            scheduler.states, name, replace(state, backfill=replace(progress, started=progress.started + 1))
+        )
         scheduler.enqueue(ticket)
     return may_run
 
@@ -96,17 +98,17 @@ def is_backfill_in_flight(execution: Execution) -> bool:
 def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfill, fire: TimeNs) -> bool:
     """Return whether the later steps have to catch up first. Otherwise runs would pile up in front of a slow step, or
     of one that also needs the runs of a slower backfill."""
-    steps = find_steps(name, scheduler.dependents)
-    unfinished = {run.chain.time for run in runs_under_way(scheduler, steps) if run.chain.backfill == name}
+    batches = find_steps(name, scheduler.dependents)
+    unfinished = {run.chain.time for run in runs_under_way(scheduler, batches) if run.chain.backfill == name}
     if len(unfinished) > backfill.parallel:
         return True
-    if not any(run.chain.backfill == name for job in steps for run in scheduler.state(job).met):
+    if not any(run.chain.backfill == name for job in batches for run in scheduler.state(job).met):
         return False  # This saves a search through all backfills.
     for other, theirs in scheduler.backfills.items():
         started = backfill_progress(theirs, scheduler.state(other)).started
         if other == name or theirs.cancelled or started == len(theirs.fires) or theirs.fires[started] >= fire:
             continue
-        joins = steps & find_steps(other, scheduler.dependents)
+        joins = batches & find_steps(other, scheduler.dependents)
         waiting = (run.chain.time for job in joins for run in scheduler.state(job).met if run.chain.backfill == name)
         if any(theirs.fires[started] <= time <= theirs.fires[-1] for time in waiting):
             return True

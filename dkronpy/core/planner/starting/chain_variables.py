@@ -118,7 +118,7 @@ def build_parents_file(execution: Execution) -> bytes:
 def _describe(parent: ParentRun) -> dict[str, object]:
     results = set(parent.return_data.values())
     return {
-        "run": str(parent.group),
+        "run": str(parent.run_id),
         "status": parent.status or None,
         "scheduled_time": format_rfc3339(parent.scheduled_time) if parent.status else None,
         "parameters": parent.parameters,

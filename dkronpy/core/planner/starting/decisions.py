@@ -1,6 +1,6 @@
 """Starts the run for a fire or a trigger, queues it, or records why it doesn't run.
 
-All changes go into a step, which the leader commits before it contacts any node."""
+All changes go into a batch, which the leader commits before it contacts any node."""
 
 from collections.abc import Collection, Sequence
 from typing import Final
@@ -25,6 +25,7 @@ from dkronpy.core.model.runs.files import list_parent_archives
 from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.planner import missing_nodes
+from dkronpy.core.planner.batch import Batch, Decision, PendingDispatch
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.endings import count_missed
 from dkronpy.core.planner.results.external_runs import decide_external_fire, is_reported
@@ -38,7 +39,6 @@ from dkronpy.core.planner.starting.chain_variables import (
 )
 from dkronpy.core.planner.starting.local_dates import build_date_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
-from dkronpy.core.planner.step import Decision, PendingDispatch, Step
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
 from dkronpy.core.planner.timing.follow_ups import find_work
 from dkronpy.core.values.units import TimeNs
@@ -52,13 +52,13 @@ _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 def run_id_for(scheduler: SchedulerState, decision: Decision) -> int:
     """Return the id that the run of a decision gets if it is applied now."""
-    if decision.group is not None:
-        return decision.group
+    if decision.run_id is not None:
+        return decision.run_id
     # An `@after` fire may predate the job. Its run must not be purged with those of a deleted job of this name.
     return scheduler.unused_run_id(decision.job.name, max(decision.fire, decision.job.created))
 
 
-def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, now: TimeNs) -> None:
+def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, now: TimeNs) -> None:
     """Start the run of a decision. If it overlaps with other runs, its concurrency groups are full or it has no node,
     queue the run or record why it doesn't start."""
     job = decision.job
@@ -77,37 +77,37 @@ def apply_decision(scheduler: SchedulerState, step: Step, decision: Decision, no
         obstacle=decision.obstacle,
     )
     if job.shadow and decision.reason is not Reason.CANCELLED:
-        _skip(scheduler, step, template, _shadow_blocker(scheduler, job, template, decision.reason))
+        _skip(scheduler, batch, template, _shadow_blocker(scheduler, job, template, decision.reason))
     elif job.is_external:
         if decision.trigger is not Trigger.SCHEDULE or not is_reported(scheduler, job.name, decision.fire):
             outcome = decide_external_fire(template, decision, now)
             if outcome.state.is_final:
-                _record_without_running(scheduler, step, outcome)
+                _record_without_running(scheduler, batch, outcome)
             else:
-                add_run(scheduler, step, [outcome])
+                add_run(scheduler, batch, [outcome])
     elif decision.trigger is Trigger.PARENT and has_already_succeeded(scheduler, template):
-        _skip(scheduler, step, template, ALREADY_SUCCEEDED)
+        _skip(scheduler, batch, template, ALREADY_SUCCEEDED)
     elif decision.reason is not None:
-        _skip(scheduler, step, template, Blocker(decision.reason, decision.obstacle))
+        _skip(scheduler, batch, template, Blocker(decision.reason, decision.obstacle))
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
         detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
-        _skip(scheduler, step, template, Blocker(Reason.OVERLAP, detail))
+        _skip(scheduler, batch, template, Blocker(Reason.OVERLAP, detail))
     elif job.approval is not None:
-        _ask_for_approval(scheduler, step, job, template, now + job.approval.timeout)
+        _ask_for_approval(scheduler, batch, job, template, now + job.approval.timeout)
     elif job.handover is not None and job.handover.elsewhere:
-        _start_during_cutover(scheduler, step, job, template, job.handover.elsewhere)
+        _start_during_cutover(scheduler, batch, job, template, job.handover.elsewhere)
     else:
-        _start_or_queue(scheduler, step, job, template, now)
+        _start_or_queue(scheduler, batch, job, template, now)
 
 
-def _ask_for_approval(scheduler: SchedulerState, step: Step, job: Job, template: Execution, until: TimeNs) -> None:
+def _ask_for_approval(scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, until: TimeNs) -> None:
     waiting = len(scheduler.queue.unapproved.get(job.name, ()))
     if waiting >= job.queue_limit and not template.is_for_past:
-        _skip(scheduler, step, template, Blocker(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
+        _skip(scheduler, batch, template, Blocker(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
         return
     run = replace(template, approval=RunApproval(job.since))
     run = Blocker(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=until)
-    add_run(scheduler, step, [run])
+    add_run(scheduler, batch, [run])
     scheduler.observer.on_awaiting_approval(run)
 
 
@@ -127,7 +127,7 @@ def has_already_succeeded(scheduler: SchedulerState, run: Execution) -> bool:
     return is_finished and not (run.is_for_past or run.chain.by_hand)
 
 
-def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: Execution, now: TimeNs) -> None:
+def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, now: TimeNs) -> None:
     trigger = template.trigger
     nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
@@ -139,40 +139,40 @@ def _start_or_queue(scheduler: SchedulerState, step: Step, job: Job, template: E
     elif blocker is not None:
         refusal = _queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)
     if refusal is not None:
-        _skip(scheduler, step, template, refusal)
+        _skip(scheduler, batch, template, refusal)
     elif missing is not None and no_node and (blocker is None or blocker.reason is Reason.NO_TARGET):
         since = template.fire if trigger is Trigger.SCHEDULE else now
         until = missing_nodes.node_wait_deadline(scheduler, job, missing, template, now, since=since)
         if until > now:
-            add_run(scheduler, step, [missing_nodes.waiting_placeholder(template, missing, until)])
+            add_run(scheduler, batch, [missing_nodes.waiting_placeholder(template, missing, until)])
         else:
-            _record_without_running(scheduler, step, give_up_waiting(template, job, missing, now))
+            _record_without_running(scheduler, batch, give_up_waiting(template, job, missing, now))
     elif blocker is not None:
         if blocker.reason is Reason.NO_TARGET:  # The node is back. Passing this on would lift `queue_limit` for good.
             blocker = find_blocker(scheduler, job, new=False) or blocker
-        add_run(scheduler, step, [blocker.apply_to(template, ExecutionState.QUEUED)])
+        add_run(scheduler, batch, [blocker.apply_to(template, ExecutionState.QUEUED)])
     elif missing is not None:
-        _skip(scheduler, step, template, missing)
+        _skip(scheduler, batch, template, missing)
     else:
         absent = missing_nodes.find_absent_nodes(scheduler, job, template, nodes)
-        launch_run(scheduler, step, job, template, nodes, absent)
+        launch_run(scheduler, batch, job, template, nodes, absent)
         if now - template.fire > job.grace and trigger is Trigger.SCHEDULE:
-            state = scheduler.observer.on_started_late(scheduler.state(job.name), job, template.fire, template.group)
-            step.set_state(scheduler.states, job.name, state)
+            state = scheduler.observer.on_started_late(scheduler.state(job.name), job, template.fire, template.run_id)
+            batch.set_state(scheduler.states, job.name, state)
 
 
 def _start_during_cutover(
-    scheduler: SchedulerState, step: Step, job: Job, template: Execution, foreign_nodes: Collection[str]
+    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, foreign_nodes: Collection[str]
 ) -> None:
     """Start a fire on all nodes except the `foreign_nodes`, where another scheduler still runs the job. The fire is
     never queued, because a queued run would later start on all nodes."""
     nodes, missing = find_nodes(scheduler, job, template)
     if missing is not None:
-        _record_without_running(scheduler, step, give_up_waiting(template, job, missing, template.decided))
+        _record_without_running(scheduler, batch, give_up_waiting(template, job, missing, template.decided))
     elif own_nodes := [node for node in nodes if node not in foreign_nodes]:
-        launch_run(scheduler, step, job, template, own_nodes)
+        launch_run(scheduler, batch, job, template, own_nodes)
     else:
-        _skip(scheduler, step, template, _shadow_blocker(scheduler, job, template, None))
+        _skip(scheduler, batch, template, _shadow_blocker(scheduler, job, template, None))
 
 
 def _shadow_blocker(scheduler: SchedulerState, job: Job, template: Execution, reason: Reason | None) -> Blocker:
@@ -197,7 +197,7 @@ def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker |
     if new and job.name in queue.by_job and (first := missing_nodes.next_queued_run(scheduler, job)):
         # A newer release may have queued it for a reason that this one doesn't know.
         reason = _REASONS_BY_VALUE.get(first.reason, Reason.GROUP_FULL)
-        return Blocker(reason, Obstacle(ahead=first.group))
+        return Blocker(reason, Obstacle(ahead=first.run_id))
     if job.concurrency is not Concurrency.ALLOW and (groups := scheduler.runs.in_flight.get(job.name)):
         return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
     for trial in scheduler.runs.trials:
@@ -255,7 +255,7 @@ def _has_current_run(scheduler: SchedulerState, job: Job) -> bool:
 
 
 def launch_run(
-    scheduler: SchedulerState, step: Step, job: Job, template: Execution, nodes: list[str], absent: Sequence[str] = ()
+    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, nodes: list[str], absent: Sequence[str] = ()
 ) -> None:
     """Dispatch a run to the nodes. The executions of the `absent` ones stay unsent."""
     concurrency_group = scheduler.queue.find_free_group(job.concurrency_groups) or ""
@@ -276,42 +276,42 @@ def launch_run(
         )
         for node in (*nodes, *absent)
     ]
-    add_run(scheduler, step, executions)
-    step.decided.append(executions[0])
+    add_run(scheduler, batch, executions)
+    batch.decided.append(executions[0])
     for execution in executions:
-        dispatch_execution(scheduler, step, job, execution)
+        dispatch_execution(scheduler, batch, job, execution)
         if execution.node in absent:
             scheduler.inbox.resend[execution.key] = None
 
 
-def _skip(scheduler: SchedulerState, step: Step, template: Execution, blocker: Blocker) -> None:
+def _skip(scheduler: SchedulerState, batch: Batch, template: Execution, blocker: Blocker) -> None:
     state = ExecutionState.MISSED if blocker.reason in TOO_LATE_REASONS else ExecutionState.SKIPPED
-    _record_without_running(scheduler, step, blocker.apply_to(template, state, finished=template.decided))
+    _record_without_running(scheduler, batch, blocker.apply_to(template, state, finished=template.decided))
 
 
-def _record_without_running(scheduler: SchedulerState, step: Step, result: Execution) -> None:
+def _record_without_running(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:
     if result.origin is None:  # A rerun needs the variables of a trigger, but can look up those of a fire.
         result = replace(result, env={})
-    add_run(scheduler, step, [result])
-    step.decided.append(result)
-    step.results.append((result, None))
+    add_run(scheduler, batch, [result])
+    batch.decided.append(result)
+    batch.results.append((result, None))
     if result.counts_as_missed:
-        count_missed(scheduler, step, result)
+        count_missed(scheduler, batch, result)
     elif (result.trigger not in USER_TRIGGERS or result.is_planned) and (job := scheduler.current(result.job)):
         before = scheduler.state(job.name)
         state = scheduler.observer.on_skipped(before, job, result)
         if state is not before:
-            step.set_state(scheduler.states, job.name, state)
+            batch.set_state(scheduler.states, job.name, state)
 
 
-def add_run(scheduler: SchedulerState, step: Step, executions: list[Execution]) -> None:
+def add_run(scheduler: SchedulerState, batch: Batch, executions: list[Execution]) -> None:
     run = Run(executions)
     scheduler.add_run(run)
-    step.put_run(run)
+    batch.put_run(run)
 
 
-def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, execution: Execution) -> None:
-    """Add the dispatch for an execution to the step. The leader sends it after the commit."""
+def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution) -> None:
+    """Add the dispatch for an execution to the batch. The leader sends it after the commit."""
     state = scheduler.states.get(job.name)
     work = find_work(job, state, execution)
     env = build_automatic_env(job, execution, state, scheduler.epoch)
@@ -330,6 +330,6 @@ def dispatch_execution(scheduler: SchedulerState, step: Step, job: Job, executio
     )
     if traceparent := scheduler.tracing.of_attempt(execution):
         message.chain_env[TRACE_VARIABLE] = traceparent
-    step.dispatches.append(PendingDispatch(message, execution.spool))
+    batch.dispatches.append(PendingDispatch(message, execution.spool))
     if execution.spool:  # An absent node doesn't get the dispatch, and must not look busy when it returns.
         scheduler.load.add_dispatch(execution.key)

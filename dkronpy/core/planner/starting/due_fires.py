@@ -17,9 +17,9 @@ from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.job_state import EarlyFires
 from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
+from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Decision
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.decisions import apply_decision
-from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Decision, Step
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires, unpack_fires
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, TOO_LATE_REASONS, next_fire
 from dkronpy.core.schedule import Schedule
@@ -33,14 +33,14 @@ MAX_FIRES_PER_RECORD: Final = 1000
 
 
 class DueFires:
-    """The due fires of one step. In its turn, a job gets at most one record and one run."""
+    """The due fires of one batch. In its turn, a job gets at most one record and one run."""
 
-    def __init__(self, scheduler: SchedulerState, step: Step) -> None:
+    def __init__(self, scheduler: SchedulerState, batch: Batch) -> None:
         self.scheduler = scheduler
-        self.step = step
+        self.batch = batch
         self.now = now = scheduler.now
-        self.ends_step = False
-        """Whether the step should take no more turns, because a rename needs one that ends with a second."""
+        self.ends_batch = False
+        """Whether the batch should take no more turns, because a rename needs one that ends with a second."""
         is_late = scheduler.timeline.is_due(now - MAX_LAG_IN_ORDER_NS)
         self.in_order = not (is_late or scheduler.fair_queue.deferred)
         self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
@@ -49,8 +49,8 @@ class DueFires:
         """The results of `_due_after`, which are the same for many jobs of a burst."""
 
     def enqueue(self) -> bool:
-        """Give the due fires tickets, and return False if there are too many for one step."""
-        if not all(self.enqueue_next() for _ in range(MAX_TICKETS_PER_STEP)):
+        """Give the due fires tickets, and return False if there are too many for one batch."""
+        if not all(self.enqueue_next() for _ in range(MAX_TICKETS_PER_BATCH)):
             return True
         self._enqueue_urgent_parents()
         return False
@@ -93,17 +93,17 @@ class DueFires:
                 return False
         is_oldest = not scheduler.pending_adoptions and timeline.peek() == (fire, name)
         if is_oldest:
-            self.step.cursor = scheduler.cursor = replace(scheduler.cursor, time=fire, job=name)
+            self.batch.cursor = scheduler.cursor = replace(scheduler.cursor, time=fire, job=name)
         timeline.advance(job, schedule, fire, fires[-1])
         self._forget_passed(name)
         if not is_early and (ahead := fires[1:] if is_oldest else fires):
             self._remember(name, ahead)
         for decision in decisions:
-            apply_decision(scheduler, self.step, self._with_cause(decision), self.now)
+            apply_decision(scheduler, self.batch, self._with_cause(decision), self.now)
         if decisions:
             self._update_claim(job, decisions)
         if is_oldest and scheduler.load.is_overloaded and (head := timeline.peek()) is not None:
-            self.ends_step = head[0] // SECOND > fire // SECOND
+            self.ends_batch = head[0] // SECOND > fire // SECOND
         return True
 
     def _update_claim(self, job: Job, decisions: Sequence[Decision]) -> None:
@@ -127,7 +127,7 @@ class DueFires:
         if state.early is not None and name not in scheduler.backlogs:
             early = early_fires(state)
             if not early or scheduler.cursor.decided_until(name) >= early[-1]:
-                self.step.set_state(scheduler.states, name, replace(state, early=None))
+                self.batch.set_state(scheduler.states, name, replace(state, early=None))
 
     def _decide(self, job: Job, schedule: Schedule, fire: TimeNs) -> tuple[list[Decision], list[TimeNs]]:
         """Return the decisions of a job's turn, and the fires that they cover.
@@ -185,7 +185,7 @@ class DueFires:
         state = scheduler.state(name)
         passed = 0 if scheduler.cursor.sweeps else scheduler.cursor.decided_until(name)
         early = _updated_early_fires(b"" if state.early is None else state.early.fires, passed, tuple(fires))
-        self.step.set_state(scheduler.states, name, replace(state, early=early))
+        self.batch.set_state(scheduler.states, name, replace(state, early=early))
 
 
 @lru_cache(256)

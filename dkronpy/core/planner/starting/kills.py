@@ -2,15 +2,15 @@
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.nodes.messages import ExecutionKey, KillExecution
-from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.model.nodes.messages import KillExecution
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Reason
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results import endings
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.attempts import killed_before_start
 from dkronpy.core.planner.starting.queued import skip_queued_run
 from dkronpy.core.planner.starting.triggers import cancel_trigger
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs
 
 
@@ -29,26 +29,26 @@ def forward_kills(scheduler: SchedulerState) -> None:
             scheduler.kills.unhandled.append(key)
 
 
-def apply_kills(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def apply_kills(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """End executions, drop queued runs and cancel triggers, as requested."""
     postponed: list[ExecutionKey] = []
-    while scheduler.kills.unhandled and step.has_room(4):
+    while scheduler.kills.unhandled and batch.has_room(Cost.RESULT):
         key = scheduler.kills.unhandled.popleft()
         execution = scheduler.runs.execution(key)
-        if execution is None and not cancel_trigger(scheduler, step, key, now):
+        if execution is None and not cancel_trigger(scheduler, batch, key, now):
             postponed.append(key)
         elif execution is None or execution.state.is_final:
             if execution is not None and execution.state is ExecutionState.LOST:  # Its node may just have returned.
-                step.kills.append(KillExecution(key))
+                batch.kills.append(KillExecution(key))
             if not scheduler.runs.unfinished_successors(key):
                 scheduler.kills.pop(key, None)
-                step.handled_requests.add(("kills", key))
+                batch.handled_requests.add(("kills", key))
         elif execution.is_waiting:
             cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
-            skip_queued_run(scheduler, step, cancelled, Blocker(Reason.CANCELLED), now)
-            step.handled_requests.add(("kills", key))
+            skip_queued_run(scheduler, batch, cancelled, Blocker(Reason.CANCELLED), now)
+            batch.handled_requests.add(("kills", key))
         elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
-            endings.end_execution(scheduler, step, killed_before_start(execution, now), now)
+            endings.end_execution(scheduler, batch, killed_before_start(execution, now), now)
         else:
-            step.kills.append(KillExecution(key, key in scheduler.kills.forced))
+            batch.kills.append(KillExecution(key, key in scheduler.kills.forced))
     scheduler.kills.unhandled.extend(postponed)

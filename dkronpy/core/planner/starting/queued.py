@@ -19,6 +19,7 @@ from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.admission.control import Verdict
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.endings import count_missed, replace_execution
 from dkronpy.core.planner.results.external_runs import mark_unreported
@@ -30,7 +31,6 @@ from dkronpy.core.planner.starting.decisions import (
     has_already_succeeded,
     launch_run,
 )
-from dkronpy.core.planner.step import Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
 
@@ -41,50 +41,50 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 _BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
 
 
-def start_queued(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
-    """Start the queued runs that can start, in priority order, while the step has room."""
+def start_queued(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
+    """Start the queued runs that can start, in priority order, while the batch has room."""
     queue = scheduler.queue
     if queue.changed:
-        _skip_runs_of_disabled_jobs(scheduler, step, now)
+        _skip_runs_of_disabled_jobs(scheduler, batch, now)
         # This can't wait for the end of a pause, because a new job of the same name may be triggered before that.
         for name in [*filter(scheduler.purges.until, queue.to_check)]:
-            _drop_obsolete(scheduler, step, name, now)
-    _end_expired(scheduler, step, now)
+            _drop_obsolete(scheduler, batch, name, now)
+    _end_expired(scheduler, batch, now)
     if not queue.by_job or not queue.changed or scheduler.is_paused:
         return
     queue.check_aged(now)
     for name in list(queue.to_check):
-        if not step.has_room(2):
+        if not batch.has_room(Cost.RUN):
             return
-        job = _drop_obsolete(scheduler, step, name, now)
+        job = _drop_obsolete(scheduler, batch, name, now)
         if name in scheduler.backlogs:
             scheduler.await_backlog(name)
         elif job is not None:
             _line_up(scheduler, job, now)
     queue.open_lines()
-    while step.has_room(2) and (name := queue.next_in_line()) is not None:
+    while batch.has_room(Cost.RUN) and (name := queue.next_in_line()) is not None:
         job = scheduler.jobs[name]
-        may_go_on = name not in scheduler.backlogs and _start_oldest(scheduler, step, job, now)
+        may_go_on = name not in scheduler.backlogs and _start_oldest(scheduler, batch, job, now)
         if may_go_on and name in queue.by_job:
             _line_up(scheduler, job, now)
-    # If the step is full, some runs may not have been tried, so the next plan must look again.
-    queue.changed = not step.has_room(2)
+    # If the batch is full, some runs may not have been tried, so the next plan must look again.
+    queue.changed = not batch.has_room(Cost.RUN)
 
 
-def start_queued_run(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+def start_queued_run(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run: bool) -> bool:
     """Start the job's oldest queued run, which only had to wait for room in the cluster."""
     name = ticket.job
     if name not in scheduler.queue.by_job:
         return True
     deadlines = scheduler.queue.deadlines
-    if not may_run or (deadlines and deadlines[0][0] <= scheduler.now):  # The step had no room to end expired runs.
+    if not may_run or (deadlines and deadlines[0][0] <= scheduler.now):  # The batch had no room to end expired runs.
         return False
     scheduler.queue.check_again(name)
     if scheduler.is_paused or name in scheduler.backlogs:
         return True
-    job = _drop_obsolete(scheduler, step, name, scheduler.now)
+    job = _drop_obsolete(scheduler, batch, name, scheduler.now)
     if job is not None and not job.concurrency_groups:
-        may_go_on = step.has_room(2) and _start_oldest(scheduler, step, job, scheduler.now, has_turn=True)
+        may_go_on = batch.has_room(Cost.RUN) and _start_oldest(scheduler, batch, job, scheduler.now, has_turn=True)
         if may_go_on and name in scheduler.queue.by_job:
             scheduler.enqueue(ticket)
     return True
@@ -106,31 +106,31 @@ def is_stopped_by_disabling(scheduler: SchedulerState, job: Job, run: Execution)
     return is_disabled and run.trigger in AUTOMATIC_TRIGGERS and not job.is_external
 
 
-def _skip_runs_of_disabled_jobs(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def _skip_runs_of_disabled_jobs(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     disabled = [job for job in map(scheduler.jobs.get, scheduler.queue.to_check) if job is not None and job.disabled]
     for job in disabled:
         for run in scheduler.runs.queued(job.name):
-            if step.has_room(2) and is_stopped_by_disabling(scheduler, job, run):
-                skip_queued_run(scheduler, step, run, Blocker(Reason.DISABLED), now)
+            if batch.has_room(Cost.RUN) and is_stopped_by_disabling(scheduler, job, run):
+                skip_queued_run(scheduler, batch, run, Blocker(Reason.DISABLED), now)
 
 
-def _drop_obsolete(scheduler: SchedulerState, step: Step, name: str, now: TimeNs) -> Job | None:
+def _drop_obsolete(scheduler: SchedulerState, batch: Batch, name: str, now: TimeNs) -> Job | None:
     """Drop the job's queued runs that a newer one replaces, or all if it was deleted. Return the job if runs remain."""
-    while (groups := scheduler.queue.by_job.get(name)) and step.has_room(2):
-        first = scheduler.runs.placeholder(name, groups[0])
+    while (run_ids := scheduler.queue.by_job.get(name)) and batch.has_room(Cost.RUN):
+        first = scheduler.runs.placeholder(name, run_ids[0])
         job = scheduler.job_of(first)
         if job is None:
-            skip_queued_run(scheduler, step, first, Blocker(Reason.DELETED), now)
+            skip_queued_run(scheduler, batch, first, Blocker(Reason.DELETED), now)
         elif job.is_external != (first.reason == Reason.NO_REPORT):
-            skip_queued_run(scheduler, step, first, Blocker(Reason.CANCELLED, "the job's executor has changed"), now)
+            skip_queued_run(scheduler, batch, first, Blocker(Reason.CANCELLED, "the job's executor has changed"), now)
         elif job.is_external:
             scheduler.queue.set_aside(name)  # The job waits for its host's reports, not for a node.
             return None
         elif job.concurrency in NEWEST_ONLY_POLICIES and len(current := _current_runs(scheduler, name)) > 1:
             oldest, *_, newest = sorted(current, key=lambda run: run.decided)
-            skip_queued_run(scheduler, step, oldest, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest.group)), now)
-        elif (result := _expire_surplus_fire(scheduler, job, groups, now)) is not None:
-            _finish_queued_run(scheduler, step, result)
+            skip_queued_run(scheduler, batch, oldest, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest.run_id)), now)
+        elif (result := _expire_surplus_fire(scheduler, job, run_ids, now)) is not None:
+            _finish_queued_run(scheduler, batch, result)
         else:
             return job
     return None
@@ -141,16 +141,16 @@ def _current_runs(scheduler: SchedulerState, name: str) -> list[Execution]:
     return [run for run in scheduler.runs.queued(name) if not run.is_for_past]
 
 
-def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[int], now: TimeNs) -> Execution | None:
+def _expire_surplus_fire(scheduler: SchedulerState, job: Job, run_ids: Sequence[int], now: TimeNs) -> Execution | None:
     """Return the final record of the oldest fire that waits for a node, if it may not wait any longer, either because
     the job only catches up its newest fire or because too many wait."""
     latest_only = job.catchup.policy is CatchupPolicy.LATEST
-    if len(groups) <= (1 if latest_only else MAX_FIRES_AWAITING_NODE):
+    if len(run_ids) <= (1 if latest_only else MAX_FIRES_AWAITING_NODE):
         return None
     waiting = scheduler.runs.queued(job.name)
     fires = [fire for fire in waiting if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
     if latest_only and len(fires) > 1:
-        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].group)).apply_to(
+        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].run_id)).apply_to(
             fires[0], ExecutionState.MISSED, finished=now
         )
     _, missing = find_nodes(scheduler, job)
@@ -159,20 +159,20 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, groups: Sequence[i
     return give_up_waiting(fires[0], job, missing, now)
 
 
-def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs, *, has_turn: bool = False) -> bool:
+def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs, *, has_turn: bool = False) -> bool:
     """Start the job's oldest queued run if possible. Return whether it is worth trying the job again."""
     placeholder = missing_nodes.next_queued_run(scheduler, job)
     if placeholder is None:
         return False
-    if placeholder.key in scheduler.kills:  # This step had no room to cancel it.
+    if placeholder.key in scheduler.kills:  # This batch had no room to cancel it.
         return False
-    if is_stopped_by_disabling(scheduler, job, placeholder):  # The job was disabled earlier in this step.
+    if is_stopped_by_disabling(scheduler, job, placeholder):  # The job was disabled earlier in this batch.
         return False
     if has_already_succeeded(scheduler, placeholder):
-        skip_queued_run(scheduler, step, placeholder, ALREADY_SUCCEEDED, now)
+        skip_queued_run(scheduler, batch, placeholder, ALREADY_SUCCEEDED, now)
         return True
     if blocker := find_edit_blocker(scheduler, job, placeholder):
-        skip_queued_run(scheduler, step, placeholder, blocker, now)
+        skip_queued_run(scheduler, batch, placeholder, blocker, now)
         return True
     if find_blocker(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
@@ -182,36 +182,36 @@ def _start_oldest(scheduler: SchedulerState, step: Step, job: Job, now: TimeNs, 
     if missing is None:
         if not has_turn and _needs_turn(scheduler, job):
             if placeholder.reason == Reason.NO_TARGET:
-                _keep_waiting(scheduler, step, placeholder, _BUSY_NODES, placeholder.not_before)
+                _keep_waiting(scheduler, batch, placeholder, _BUSY_NODES, placeholder.not_before)
             scheduler.queue.set_aside(job.name)
             scheduler.enqueue(Ticket(job.name, Work.QUEUED_RUN, job.name))
             return False
         scheduler.runs.dequeue(placeholder)
         scheduler.queue.note_turn(job.name)
         absent = missing_nodes.find_absent_nodes(scheduler, job, placeholder, nodes)
-        launch_run(scheduler, step, job, placeholder, nodes, absent)
+        launch_run(scheduler, batch, job, placeholder, nodes, absent)
         return True
     if missing.reason is not Reason.NO_TARGET:
-        skip_queued_run(scheduler, step, placeholder, missing, now)
+        skip_queued_run(scheduler, batch, placeholder, missing, now)
         return True
     if not placeholder.not_before:  # Until now, the run has waited for something other than a node.
         until = missing_nodes.node_wait_deadline(scheduler, job, missing, placeholder, now, since=now)
         if until <= now:
-            _finish_queued_run(scheduler, step, give_up_waiting(placeholder, job, missing, now))
+            _finish_queued_run(scheduler, batch, give_up_waiting(placeholder, job, missing, now))
             return True
-        _keep_waiting(scheduler, step, placeholder, missing, until)
-        scheduler.queue.set_deadline(job.name, placeholder.group, until)
+        _keep_waiting(scheduler, batch, placeholder, missing, until)
+        scheduler.queue.set_deadline(job.name, placeholder.run_id, until)
         return True
     if placeholder.obstacle == _BUSY_NODES.detail:  # The node has left again.
-        _keep_waiting(scheduler, step, placeholder, missing, placeholder.not_before)
+        _keep_waiting(scheduler, batch, placeholder, missing, placeholder.not_before)
     scheduler.queue.set_aside(job.name)
     return False
 
 
-def _keep_waiting(scheduler: SchedulerState, step: Step, run: Execution, blocker: Blocker, until: TimeNs) -> None:
+def _keep_waiting(scheduler: SchedulerState, batch: Batch, run: Execution, blocker: Blocker, until: TimeNs) -> None:
     """Record why and until when a queued run waits, unless its placeholder already says so."""
     if (waiting := missing_nodes.waiting_placeholder(run, blocker, until)) != run:
-        replace_execution(scheduler, step, waiting)
+        replace_execution(scheduler, batch, waiting)
 
 
 def _needs_turn(scheduler: SchedulerState, job: Job) -> bool:
@@ -232,36 +232,36 @@ def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
                 scheduler.kills.forced.add(execution.key)
 
 
-def _end_expired(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def _end_expired(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """End the runs whose deadline for finding a node, for a report or for an answer has passed."""
     deadlines = scheduler.queue.deadlines
-    while deadlines and step.has_room(2):
-        deadline, name, group = deadlines[0]
-        run = scheduler.runs.get((name, group))
+    while deadlines and batch.has_room(Cost.RUN):
+        deadline, name, run_id = deadlines[0]
+        run = scheduler.runs.get((name, run_id))
         placeholder = None if run is None else run.placeholder
         # The heap keeps the entries of runs that have started or have a new deadline. They are just dropped.
         if placeholder is not None and placeholder.not_before == deadline:
             if deadline > now:
                 return
-            _expire(scheduler, step, placeholder, now)
+            _expire(scheduler, batch, placeholder, now)
         heapq.heappop(deadlines)
 
 
-def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) -> None:
+def _expire(scheduler: SchedulerState, batch: Batch, run: Execution, now: TimeNs) -> None:
     job = scheduler.job_of(run)
     if job is None:
-        skip_queued_run(scheduler, step, run, Blocker(Reason.DELETED), now)
+        skip_queued_run(scheduler, batch, run, Blocker(Reason.DELETED), now)
         return
     if run.reason == Reason.NO_REPORT:
-        _finish_queued_run(scheduler, step, mark_unreported(run, now))
+        _finish_queued_run(scheduler, batch, mark_unreported(run, now))
         return
     if run.awaits_approval:
         missed = Blocker(Reason.NO_ANSWER).apply_to(run, ExecutionState.MISSED, finished=now)
-        _finish_queued_run(scheduler, step, missed)
+        _finish_queued_run(scheduler, batch, missed)
         return
     _, missing = find_nodes(scheduler, job, run)
     if missing is not None and missing.reason is Reason.NO_TARGET:
-        _finish_queued_run(scheduler, step, give_up_waiting(run, job, missing, now))
+        _finish_queued_run(scheduler, batch, give_up_waiting(run, job, missing, now))
         return
     was_paused = scheduler.pause is not None and scheduler.pause.covers(run.not_before)
     could_start = not was_paused and find_blocker(scheduler, job, new=False) is None
@@ -269,29 +269,29 @@ def _expire(scheduler: SchedulerState, step: Step, run: Execution, now: TimeNs) 
     # whose deadline a working leader handles late, because thousands expire at once.
     if could_start and scheduler.planning_since - run.not_before > ON_TIME_TOLERANCE_NS:
         missed = Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
-        _finish_queued_run(scheduler, step, missed)
+        _finish_queued_run(scheduler, batch, missed)
         return
     # A node has appeared in time, so the run only waits for other runs.
     has_ticket = Ticket(job.name, Work.QUEUED_RUN, job.name) in scheduler.fair_queue
     blocker = _BUSY_NODES if could_start and has_ticket else Blocker(Reason.OVERLAP)
-    replace_execution(scheduler, step, blocker.apply_to(run, ExecutionState.QUEUED))
+    replace_execution(scheduler, batch, blocker.apply_to(run, ExecutionState.QUEUED))
     scheduler.queue.check_again(job.name)
 
 
-def skip_queued_run(scheduler: SchedulerState, step: Step, run: Execution, blocker: Blocker, now: TimeNs) -> None:
-    _finish_queued_run(scheduler, step, blocker.apply_to(run, ExecutionState.SKIPPED, finished=now))
+def skip_queued_run(scheduler: SchedulerState, batch: Batch, run: Execution, blocker: Blocker, now: TimeNs) -> None:
+    _finish_queued_run(scheduler, batch, blocker.apply_to(run, ExecutionState.SKIPPED, finished=now))
 
 
-def _finish_queued_run(scheduler: SchedulerState, step: Step, result: Execution) -> None:
+def _finish_queued_run(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:
     """Replace the placeholder of a queued run by its final record."""
-    scheduler.queue.remove(result.job, result.group)
-    replace_execution(scheduler, step, result)
-    step.decided.append(result)
-    step.results.append((result, None))
+    scheduler.queue.remove(result.job, result.run_id)
+    replace_execution(scheduler, batch, result)
+    batch.decided.append(result)
+    batch.results.append((result, None))
     if result.counts_as_missed:
-        count_missed(scheduler, step, result)
+        count_missed(scheduler, batch, result)
         return
     job = scheduler.job_of(result)
     if job is not None and result.reason == Reason.SUPERSEDED and result.trigger not in USER_TRIGGERS:
         state = scheduler.observer.on_superseded(scheduler.state(job.name), job, result)
-        step.set_state(scheduler.states, job.name, state)
+        batch.set_state(scheduler.states, job.name, state)

@@ -6,11 +6,11 @@ from typing import Final
 from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle, required_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 from dkronpy.core.planner.starting.decisions import add_run, find_blocker, launch_run
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import HOUR, MINUTE, TimeNs
 
 MAX_START_DELAY_NS: Final = MINUTE
@@ -18,27 +18,27 @@ MAX_START_DELAY_NS: Final = MINUTE
 MAX_TRIAL_DURATION_NS: Final = HOUR
 
 
-def plan_trials(scheduler: SchedulerState, step: Step, now: TimeNs) -> None:
+def plan_trials(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """This must come before `start_trigger`, which would drop a trial's trigger because it has no job."""
     for name in scheduler.purges.due:
         state = scheduler.state(name)
         if not state.trial:
             continue
-        group = state.purge
-        if scheduler.triggers.get(name, group) and step.has_room(2) and (job := tried_definition(state)):
-            _start(scheduler, step, job, name, group, now)
+        run_id = state.purge
+        if scheduler.triggers.get(name, run_id) and batch.has_room(Cost.RUN) and (job := tried_definition(state)):
+            _start(scheduler, batch, job, name, run_id, now)
         for execution in scheduler.runs.executions_in_flight(name):
-            scheduler.purges.due[name] = max(now, group)  # The result is kept for a while from the run's end on.
-            if now - group > MAX_TRIAL_DURATION_NS:
+            scheduler.purges.due[name] = max(now, run_id)  # The result is kept for a while from the run's end on.
+            if now - run_id > MAX_TRIAL_DURATION_NS:
                 scheduler.kills.request(execution.key, "the time limit of trials")
 
 
-def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: int, now: TimeNs) -> None:
+def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id: int, now: TimeNs) -> None:
     """Start the trial on one node, or record why it can't start now. It never waits."""
-    record = scheduler.triggers.pop(name, group)
-    step.triggers[name, group] = None
+    record = scheduler.triggers.pop(name, run_id)
+    batch.triggers[name, run_id] = None
     env = with_defaults(job.parameters, record.env)
-    template = Execution(name, group, trigger=record.kind, fire=record.at, decided=now, env=env, origin=record.origin)
+    template = Execution(name, run_id, trigger=record.kind, fire=record.at, decided=now, env=env, origin=record.origin)
     matches = dataclasses.replace(scheduler.nodes.candidates.for_job(job), limit=1)
     nodes = matches.pick(scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now))
     if required := required_nodes(scheduler, job, template):
@@ -56,8 +56,8 @@ def _start(scheduler: SchedulerState, step: Step, job: Job, name: str, group: in
     else:
         blocker = find_blocker(scheduler, job, new=False)
     if blocker is None:
-        launch_run(scheduler, step, job, template, nodes)
+        launch_run(scheduler, batch, job, template, nodes)
         return
     result = blocker.apply_to(template, ExecutionState.SKIPPED, finished=now)
-    add_run(scheduler, step, [result])
-    step.results.append((result, None))
+    add_run(scheduler, batch, [result])
+    batch.results.append((result, None))

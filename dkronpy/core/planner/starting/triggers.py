@@ -10,16 +10,15 @@ from itertools import islice
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Job
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Obstacle, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, Obstacle, Reason, Trigger
 from dkronpy.core.planner.admission.fair_queue import Ticket
+from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Decision
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, next_queued_run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.state.trigger_table import TriggerLine
-from dkronpy.core.planner.step import MAX_TICKETS_PER_STEP, Decision, Step
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
 
@@ -27,29 +26,29 @@ from dkronpy.core.values.units import TimeNs
 def enqueue_due_triggers(scheduler: SchedulerState, now: TimeNs) -> None:
     """Give the delayed triggers a ticket whose time has come."""
     triggers = scheduler.triggers
-    for name, group in islice(triggers.take_due(now), MAX_TICKETS_PER_STEP):
-        scheduler.enqueue(triggers.line_up(name, group))
+    for name, run_id in islice(triggers.take_due(now), MAX_TICKETS_PER_BATCH):
+        scheduler.enqueue(triggers.line_up(name, run_id))
     triggers.note_progress(now)
 
 
-def start_trigger(scheduler: SchedulerState, step: Step, ticket: Ticket, *, may_run: bool) -> bool:
+def start_trigger(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run: bool) -> bool:
     """Carry out the oldest trigger of the ticket's line."""
     now = scheduler.now
     name = ticket.job
     line = scheduler.triggers.lines[name][ticket.source]
-    group = line.groups[0]
+    run_id = line.run_ids[0]
     job = scheduler.jobs.get(name)
-    if (record := scheduler.triggers.get(name, group)) is None:
+    if (record := scheduler.triggers.get(name, run_id)) is None:
         pass  # It was cancelled.
     elif scheduler.awaits_edit(name, record.at):
         scheduler.await_backlog(name)
         return True  # The adoption enqueues the ticket again.
     elif job is not None and record.is_planned and record.at > now:
-        scheduler.triggers.postpone(name, group, record.at)
+        scheduler.triggers.postpone(name, run_id, record.at)
     elif job is not None and _must_wait(scheduler, job, line, record, may_run=may_run):
         return False
     else:
-        _consume_trigger(scheduler, step, name, group, now, scheduler.kills.get((name, group, 0, "")))
+        _consume_trigger(scheduler, batch, name, run_id, now, scheduler.kills.get(ExecutionKey(name, run_id, 0, "")))
     scheduler.enqueue(scheduler.triggers.advance(line))
     return True
 
@@ -77,37 +76,37 @@ def _would_overflow(scheduler: SchedulerState, job: Job, line: TriggerLine) -> b
     return not line.node_deadline or scheduler.now < line.node_deadline
 
 
-def cancel_trigger(scheduler: SchedulerState, step: Step, key: ExecutionKey, now: TimeNs) -> bool:
+def cancel_trigger(scheduler: SchedulerState, batch: Batch, key: ExecutionKey, now: TimeNs) -> bool:
     """Cancel the trigger with this key, unless it has been carried out. Return False if the leader has yet to adopt
     its job, or an edit that may be a deletion. The caller must then try again later."""
-    name, group, attempt, node = key
-    record = scheduler.triggers.get(name, group)
+    name, run_id, attempt, node = key
+    record = scheduler.triggers.get(name, run_id)
     if record is None or attempt or node:
         return True
     if scheduler.has_unadopted_edit(name) or (name not in scheduler.jobs and scheduler.awaits_edit(name, record.at)):
         return False
-    _consume_trigger(scheduler, step, name, group, now, scheduler.kills[key])
+    _consume_trigger(scheduler, batch, name, run_id, now, scheduler.kills[key])
     return True
 
 
 def _consume_trigger(
-    scheduler: SchedulerState, step: Step, name: str, group: int, now: TimeNs, cancelled_by: str | None = None
+    scheduler: SchedulerState, batch: Batch, name: str, run_id: int, now: TimeNs, cancelled_by: str | None = None
 ) -> None:
-    record = scheduler.triggers.pop(name, group)
-    if (name, group) in step.triggers:  # This step added the trigger, so the store will never echo it.
-        scheduler.triggers.own.discard((name, group))
-    step.triggers[name, group] = None
+    record = scheduler.triggers.pop(name, run_id)
+    if (name, run_id) in batch.triggers:  # This batch added the trigger, so the store will never echo it.
+        scheduler.triggers.own.discard((name, run_id))
+    batch.triggers[name, run_id] = None
     job = scheduler.jobs.get(name)
     if job is None or record.since < job.created:
         return  # The job was deleted with its history.
-    decision = Decision(job, record.at, record.kind, group=group, env=record.env, origin=record.origin)
+    decision = Decision(job, record.at, record.kind, run_id=run_id, env=record.env, origin=record.origin)
     reason = _skip_reason(scheduler, job, record, now) if cancelled_by is None else Reason.CANCELLED
     if reason is None and (job.parents or record.parents):
-        run = Execution(name, group, env=decision.env, origin=decision.origin)
+        run = Execution(name, run_id, env=decision.env, origin=decision.origin)
         if missing := describe_missing_data(run, job, scheduler.env):
             reason = Reason.MISSING_DATA
             decision = replace(decision, obstacle=Obstacle(missing_data=missing))
-    apply_decision(scheduler, step, replace(decision, reason=reason, cancelled_by=cancelled_by or ""), now)
+    apply_decision(scheduler, batch, replace(decision, reason=reason, cancelled_by=cancelled_by or ""), now)
 
 
 def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now: TimeNs) -> Reason | None:

@@ -17,11 +17,11 @@ class HostReportTable(dict[tuple[str, str], HostReport]):
         super().__init__(stored)
         self.unhandled = deque(sorted(self, key=lambda id: self[id].at))
         self.checks: deque[tuple[TimeNs, str, int, str]] = deque()
-        """When to check each external run, as (time, job, group, id), the earliest first."""
+        """When to check each external run, as (time, job, run_id, id), the earliest first."""
 
     def add(self, job: str, id: str, report: HostReport) -> None:
         self[job, id] = report
         self.unhandled.append((job, id))
 
-    def check_later(self, job: str, group: int, id: str, now: TimeNs) -> None:
-        self.checks.append((now + EXTERNAL_RUN_RETENTION_NS, job, group, id))
+    def check_later(self, job: str, run_id: int, id: str, now: TimeNs) -> None:
+        self.checks.append((now + EXTERNAL_RUN_RETENTION_NS, job, run_id, id))

@@ -3,7 +3,7 @@
 from collections import deque
 from collections.abc import Mapping
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 
 
 class KillTable(dict[ExecutionKey, str]):

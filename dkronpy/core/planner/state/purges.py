@@ -6,7 +6,7 @@ from collections import OrderedDict
 from dkronpy.core.model.runs.execution import DEFAULT_EPHEMERAL_RETENTION_NS
 from dkronpy.core.values.units import DurationNs, TimeNs
 
-MAX_EXPIRIES_PER_STEP = 2000
+MAX_EXPIRIES_PER_BATCH = 2000
 """After an outage, the results of all finished one-time jobs have expired. Handling them at once would delay runs."""
 
 
@@ -43,7 +43,7 @@ class PurgeTable:
 
     def advance(self, now: TimeNs) -> None:
         """Make the purges due whose time has come."""
-        for _ in range(MAX_EXPIRIES_PER_STEP):
+        for _ in range(MAX_EXPIRIES_PER_BATCH):
             if not self.kept or next(iter(self.kept.values())) + self.ephemeral_retention > now:
                 break
             name, until = self.kept.popitem(last=False)

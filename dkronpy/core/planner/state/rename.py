@@ -96,7 +96,7 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         by = trigger.by
         for run in trigger.parents:
             by = ", ".join(
-                f"{self.new}/{run.group}" if part == f"{self.old}/{run.group}" else part for part in by.split(", ")
+                f"{self.new}/{run.run_id}" if part == f"{self.old}/{run.run_id}" else part for part in by.split(", ")
             )
         chain = trigger.chain and self._chain(trigger.chain)
         return replace(trigger, by=by, parents=self._parent_runs(trigger.parents), chain=chain)
@@ -107,7 +107,7 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def _chain(self, chain: ChainContext) -> ChainContext:
         renamed = replace(
             chain,
-            ancestors={self.name(job): group for job, group in chain.ancestors.items()},
+            ancestors={self.name(job): run_id for job, run_id in chain.ancestors.items()},
             sampled=self.names(chain.sampled),
             backfill=self.name(chain.backfill),
             side_runs=self._parent_runs(chain.side_runs),

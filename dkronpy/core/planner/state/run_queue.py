@@ -32,7 +32,7 @@ class _Place(NamedTuple):
 
 
 class RunQueue:
-    """The queued runs and the used slots. `by_job` has the ids (`group`) of each job's queued runs, oldest first."""
+    """The queued runs and the used slots. `by_job` has the ids (`run_id`) of each job's queued runs, oldest first."""
 
     def __init__(self, limits: Mapping[str, int]) -> None:
         self.limits = dict(limits)
@@ -41,7 +41,7 @@ class RunQueue:
         self.changed = True
         """Whether something has changed since the last plan that may let a queued run start."""
         self.deadlines: list[tuple[TimeNs, str, int]] = []
-        """A heap of (deadline, job, group) for runs that wait for a node or an answer, or did so earlier."""
+        """A heap of (deadline, job, run_id) for runs that wait for a node or an answer, or did so earlier."""
         self.to_check: dict[str, None] = {}
         self.unapproved: dict[str, set[int]] = {}
         """The ids of each job's runs that wait for approval. They have a deadline, but are not in `by_job`."""
@@ -63,38 +63,38 @@ class RunQueue:
         self._turns = 0
         self._last_turn: dict[str, int] = {}
 
-    def add(self, job: str, group: int, deadline: TimeNs = 0, *, for_past: bool = False) -> None:
+    def add(self, job: str, run_id: int, deadline: TimeNs = 0, *, for_past: bool = False) -> None:
         """Queue a run. It has a deadline only if it waits for a node."""
-        insort(self.by_job.setdefault(job, []), group)
+        insort(self.by_job.setdefault(job, []), run_id)
         if for_past:
-            self._for_past.setdefault(job, set()).add(group)
+            self._for_past.setdefault(job, set()).add(run_id)
         if deadline:
-            self.set_deadline(job, group, deadline)
+            self.set_deadline(job, run_id, deadline)
         self.check_again(job)
 
-    def add_unapproved(self, job: str, group: int, deadline: TimeNs) -> None:
-        self.unapproved.setdefault(job, set()).add(group)
+    def add_unapproved(self, job: str, run_id: int, deadline: TimeNs) -> None:
+        self.unapproved.setdefault(job, set()).add(run_id)
         self.to_review[job] = None
-        self.set_deadline(job, group, deadline)
+        self.set_deadline(job, run_id, deadline)
 
     def count_for_past(self, job: str) -> int:
         """Return how many of the job's queued runs belong to a backfill or a rerun. No limit applies to them."""
         return len(self._for_past.get(job, ()))
 
-    def set_deadline(self, job: str, group: int, deadline: TimeNs) -> None:
-        heapq.heappush(self.deadlines, (deadline, job, group))
+    def set_deadline(self, job: str, run_id: int, deadline: TimeNs) -> None:
+        heapq.heappush(self.deadlines, (deadline, job, run_id))
 
-    def remove(self, job: str, group: int) -> None:
-        if group in self.unapproved.get(job, ()):
-            self.unapproved[job].remove(group)
+    def remove(self, job: str, run_id: int) -> None:
+        if run_id in self.unapproved.get(job, ()):
+            self.unapproved[job].remove(run_id)
             if not self.unapproved[job]:
                 del self.unapproved[job]
             return
-        groups = self.by_job[job]
-        groups.remove(group)
-        self._for_past.get(job, set()).discard(group)
+        run_ids = self.by_job[job]
+        run_ids.remove(run_id)
+        self._for_past.get(job, set()).discard(run_id)
         self.check_again(job)
-        if not groups:
+        if not run_ids:
             del self.by_job[job], self.to_check[job]
             self._uncount(job)
             self._for_past.pop(job, None)

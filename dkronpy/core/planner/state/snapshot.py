@@ -8,9 +8,8 @@ from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Backfill, Cursor, ImportedRuns, Pause, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.placement.roster import KnownNode
 

@@ -22,7 +22,7 @@ class TriggerLine:
     """A job's due triggers from one source: a parent, requests for now, or delayed requests."""
 
     ticket: Ticket
-    groups: deque[int] = field(default_factory=deque[int])
+    run_ids: deque[int] = field(default_factory=deque[int])
     """The run ids, oldest first. A cancelled trigger stays until it reaches the front."""
     node_deadline: TimeNs = 0
     """Until when the triggers wait for an absent node, or 0 if they have not had to."""
@@ -46,50 +46,50 @@ class TriggerTable:
         self._later: list[tuple[TimeNs, TimeNs, str, int]] = []
         """A heap of delayed triggers, as (time to check, time of the request, job, run id)."""
 
-    def get(self, name: str, group: int) -> TriggerRecord | None:
+    def get(self, name: str, run_id: int) -> TriggerRecord | None:
         records = self._records.get(name)
-        return None if records is None else records.get(group)
+        return None if records is None else records.get(run_id)
 
-    def add(self, name: str, group: int, record: TriggerRecord) -> None:
+    def add(self, name: str, run_id: int, record: TriggerRecord) -> None:
         """Add a new trigger, which the caller must then `postpone` or `line_up`."""
-        self._records.setdefault(name, {})[group] = record
+        self._records.setdefault(name, {})[run_id] = record
         self._count += 1
         if record.chain is not None:
-            self.chained.setdefault(name, {})[group] = record.chain
+            self.chained.setdefault(name, {})[run_id] = record.chain
         if record.parents:
-            self._waiting_dependents.put((name, group, "trigger"), record.parents[0].job)
+            self._waiting_dependents.put((name, run_id, "trigger"), record.parents[0].job)
 
-    def pop(self, name: str, group: int) -> TriggerRecord:
-        record = _pop_nested(self._records, name, group)
+    def pop(self, name: str, run_id: int) -> TriggerRecord:
+        record = _pop_nested(self._records, name, run_id)
         self._count -= 1
         if record.chain is not None:
-            _pop_nested(self.chained, name, group)
-        self._waiting_dependents.remove((name, group, "trigger"))
+            _pop_nested(self.chained, name, run_id)
+        self._waiting_dependents.remove((name, run_id, "trigger"))
         if len(self._later) > 3 * self._count:  # Cancelled triggers must not take memory until their time.
             self._later = [entry for entry in self._later if self.get(*entry[2:]) is not None]
             heapq.heapify(self._later)
         return record
 
-    def line_up(self, name: str, group: int) -> Ticket | None:
+    def line_up(self, name: str, run_id: int) -> Ticket | None:
         """Add a trigger to its line. If the line is new, return its ticket."""
-        if (record := self.get(name, group)) is None:
+        if (record := self.get(name, run_id)) is None:
             return None
         source = record.parents[0].job if record.parents else f"{name} {'later' if record.is_planned else 'now'}"
         lines = self.lines.setdefault(name, {})
         if is_new := source not in lines:
             lines[source] = TriggerLine(Ticket(name, Work.TRIGGER, source, record.at))
-        lines[source].groups.append(group)
+        lines[source].run_ids.append(run_id)
         return lines[source].ticket if is_new else None
 
     def advance(self, line: TriggerLine) -> Ticket | None:
         """Remove the line's first trigger, and return the ticket for the next."""
-        line.groups.popleft()
+        line.run_ids.popleft()
         name = line.ticket.job
-        while line.groups:
-            if (record := self.get(name, line.groups[0])) is not None:
+        while line.run_ids:
+            if (record := self.get(name, line.run_ids[0])) is not None:
                 line.ticket = line.ticket._replace(due=record.at)
                 return line.ticket
-            line.groups.popleft()
+            line.run_ids.popleft()
         _pop_nested(self.lines, name, line.ticket.source)
         return None
 
@@ -111,14 +111,14 @@ class TriggerTable:
     def next_check(self) -> TimeNs | None:
         return self._later[0][0] if self._later else None
 
-    def postpone(self, name: str, group: int, until: TimeNs) -> None:
-        heapq.heappush(self._later, (until, self._records[name][group].asked, name, group))
+    def postpone(self, name: str, run_id: int, until: TimeNs) -> None:
+        heapq.heappush(self._later, (until, self._records[name][run_id].asked, name, run_id))
 
     def check_job(self, name: str, now: TimeNs) -> None:
         """Let the job's delayed triggers be checked now instead of at their time."""
-        for group, record in self._records.get(name, {}).items():
+        for run_id, record in self._records.get(name, {}).items():
             if record.is_planned and record.at > now:
-                self.postpone(name, group, now)
+                self.postpone(name, run_id, now)
 
     def take_due(self, now: TimeNs) -> Iterator[tuple[str, int]]:
         """Yield the delayed triggers that are to be checked, in the order of their times and then of their requests."""

@@ -94,7 +94,7 @@ class _FireIndex:
         by_run: dict[tuple[int, int], list[Execution]] = defaultdict(list)
         for execution in past.executions:
             if execution.trigger in FIRE_TRIGGERS or execution.rerun_of:
-                by_run[execution.scheduled_time, execution.group].append(execution)
+                by_run[execution.scheduled_time, execution.run_id].append(execution)
         for (fire, _), executions in by_run.items():
             run = Run(executions)
             if run.is_complete and not run.may_have_run:

@@ -16,7 +16,7 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Cursor, Pause
 from dkronpy.core.model.runs.execution import Reason
-from dkronpy.core.planner.step import Decision
+from dkronpy.core.planner.batch import Decision
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires
 from dkronpy.core.planner.timing.exclusions import Exclusions, last_time_before_pause
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, count_fires, next_fire, readable_schedule

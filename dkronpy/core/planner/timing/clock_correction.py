@@ -13,9 +13,8 @@ from msgspec.structs import replace
 from dkronpy.core.model.calendar import CalendarRecord
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import EarlyFires, JobState
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import Cursor, Pause, merge_ranges
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.backlog import DefinitionTimeline, split_by_definition, sweep_ranges
 from dkronpy.core.planner.timing.early_fires import early_fires, pack_fires
@@ -63,7 +62,7 @@ def correct_job(
     for run in runs:
         changed = _correct_run(run, timeline, rewind_to, now)
         if changed is not run:
-            correction.runs[run.group] = changed
+            correction.runs[run.run_id] = changed
         executions += run.executions.values()
     for record in records:
         executions.append(record)
@@ -199,7 +198,7 @@ def without_future_runs(state: JobState, now: TimeNs) -> JobState:
         last_error=state.last_error and min(state.last_error, now),
         last_good=state.last_good and replace(state.last_good, finished=min(state.last_good.finished, now)),
         last_bad=state.last_bad and replace(state.last_bad, finished=min(state.last_bad.finished, now)),
-        status_group=min(state.status_group, now),
+        status_run_id=min(state.status_run_id, now),
         status_time=min(state.status_time, now),
         met=tuple(replace(run, at=min(run.at, now)) for run in state.met),
     )

@@ -15,7 +15,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import Pause
 from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.model.runs.explanation import describe_exclusion
-from dkronpy.core.planner.step import Decision
+from dkronpy.core.planner.batch import Decision
 from dkronpy.core.planner.timing.early_fires import contains_fire
 from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse

@@ -58,8 +58,8 @@ class JobFailure:
     """What a blocked job waits for, in words."""
 
     @property
-    def group(self) -> int:
-        return self.run[0].group if self.run else 0
+    def run_id(self) -> int:
+        return self.run[0].run_id if self.run else 0
 
     @property
     def failed_attempts(self) -> list[Execution]:
@@ -74,8 +74,8 @@ class JobFailure:
             one.state is ExecutionState.FAILED for one in self.failed_attempts
         ):
             return False  # that a run is late or slow doesn't say that it has failed
-        between = bool(self.failed_attempts) and outage.since <= self.at and self.group < outage.last
-        return between or self.group in (outage.group, outage.last)
+        between = bool(self.failed_attempts) and outage.since <= self.at and self.run_id < outage.last
+        return between or self.run_id in (outage.run_id, outage.last)
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,8 +135,8 @@ class NotificationExplainer:
     def explain(self) -> dict[str, ChannelVerdict]:
         """Return the explanations by channel. An explanation that holds for all channels has the key ""."""
         job = self._records.job
-        group = self._failure.group
-        named = any(group in (one.subject.outage.group, one.subject.outage.last) for one in self._about_failure)
+        run_id = self._failure.run_id
+        named = any(run_id in (one.subject.outage.run_id, one.subject.outage.last) for one in self._about_failure)
         if not named and (words := self._explain_exemption()):
             return {"": ChannelVerdict(NotifiedState.NOT_TOLD, words)}
         names = [*(() if job is None else job_recipients(job, self._channels))]
@@ -180,7 +180,7 @@ class NotificationExplainer:
         about = [one for one in own if self._failure.is_part_of(one.subject.outage) and not one.subject.is_recovery]
         earlier = self._earlier_open_messages(own)
         is_same_outage = bool(earlier) and earlier[-1].subject.outage.since >= self._records.streak.last_success
-        is_first_report = any(one.occasion.is_first and one.outage.last == self._failure.group for _, one in about)
+        is_first_report = any(one.occasion.is_first and one.outage.last == self._failure.run_id for _, one in about)
         silenced = self._explain_silence(channel)
         if is_same_outage and not is_first_report and not self._records.due:
             verdict = self._explain_known(earlier, about)

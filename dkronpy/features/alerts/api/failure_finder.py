@@ -58,12 +58,12 @@ class FailureFinder(ContextUser):
         if (own is None or own.ended or own.blocked_by) and (blocked := self.find_blocked(now)) is not None:
             return blocked
         failed, _ = await self._executions.page(ExecutionQuery(job=self._job.name, states=_FAILED_STATES), limit=1)
-        group = max([0, *(one.group for one in failed), *(one.last for one in self._outages[-1:])])
-        return await self.find_for_run(group) if group else None
+        run_id = max([0, *(one.run_id for one in failed), *(one.last for one in self._outages[-1:])])
+        return await self.find_for_run(run_id) if run_id else None
 
-    async def find_for_run(self, group: int) -> JobFailure | None:
+    async def find_for_run(self, run_id: int) -> JobFailure | None:
         """Return the failure of a run; None if nothing went wrong, or the run is not on record."""
-        run = await self._executions.of_run(self._job.name, group)
+        run = await self._executions.of_run(self._job.name, run_id)
         if not run:
             return None
         failure = JobFailure(_end_time(run), run)
@@ -111,14 +111,14 @@ class FailureFinder(ContextUser):
         about = f"About the run of {show(at)}" if failure.run else f"Blocked since {show(at)}: {failure.blocked}"
         verdicts = NotificationExplainer(failure, records, show).explain()
         receivers = [ToldReceiverSchema(channel, *verdict) for channel, verdict in verdicts.items()]
-        return ToldSchema(format_rfc3339(at), str(failure.group or ""), about, receivers)
+        return ToldSchema(format_rfc3339(at), str(failure.run_id or ""), about, receivers)
 
     async def _find_streak(self, failure: JobFailure, outage: Outage | None) -> FailureStreak:
         """Return the series of failed runs: from the `outage` if the job's state has it, or else from the history."""
         reader = self._executions
         query = ExecutionQuery(job=self._job.name)
-        group = failure.group or failure.at
-        earlier, complete = await reader.newest(replace(query, until=group), _MAX_READ_RECORDS)
+        run_id = failure.run_id or failure.at
+        earlier, complete = await reader.newest(replace(query, until=run_id), _MAX_READ_RECORDS)
         runs = group_by_run(earlier)
         last_success = max((end for end in _success_times(runs) if end < failure.at), default=0)
         if outage is not None:
@@ -127,8 +127,10 @@ class FailureFinder(ContextUser):
         length = MINUTE
         whole = True
         # The history returns the newest runs first, so look for the next success in growing steps.
-        while whole and not _success_times(later) and group + length // 4 < (self._state.last_success or 0) + MINUTE:
-            found, whole = await reader.newest(replace(query, since=group + 1, until=group + length), _MAX_READ_RECORDS)
+        while whole and not _success_times(later) and run_id + length // 4 < (self._state.last_success or 0) + MINUTE:
+            found, whole = await reader.newest(
+                replace(query, since=run_id + 1, until=run_id + length), _MAX_READ_RECORDS
+            )
             later = group_by_run(found) if whole else []
             length *= 4
         ended = min(_success_times(later), default=0)

@@ -9,10 +9,11 @@ from argparse import ArgumentParser, ArgumentTypeError, BooleanOptionalAction, N
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.files import display_name, read_input_file, refuse_unread_files
-from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, format_pairs
-from dkronpy.cli.base.parser import (
+from dkronpy.client import NotFound, Unavailable
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.files import display_name, read_input_file, refuse_unread_files
+from dkronpy.console.output import Column, Detail, Listing, OutputFormat, format_pairs
+from dkronpy.console.parser import (
     CommandParser,
     add_count,
     add_escalation_options,
@@ -21,8 +22,7 @@ from dkronpy.cli.base.parser import (
     parse_count,
     parse_pair,
 )
-from dkronpy.cli.base.terminal import format_blackout, format_escalation, format_time
-from dkronpy.client import NotFound, Unavailable
+from dkronpy.console.terminal import format_blackout, format_escalation, format_time
 from dkronpy.features.alerts.commands.silences import add_silence_commands
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 

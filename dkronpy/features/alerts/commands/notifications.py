@@ -3,10 +3,10 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode
-from dkronpy.cli.base.output import Column, Detail, Listing, state_style
-from dkronpy.cli.base.parser import CommandParser, add_count
-from dkronpy.cli.base.terminal import format_time
+from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.console.output import Column, Detail, Listing, state_style
+from dkronpy.console.parser import CommandParser, add_count
+from dkronpy.console.terminal import format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Notification, Subject

@@ -10,10 +10,10 @@ from datetime import datetime, time, timedelta
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Final, Literal
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import Column, Detail, Listing, sanitize
-from dkronpy.cli.base.parser import CommandParser, add_repeatable, parse_time
-from dkronpy.cli.base.terminal import format_blackout, format_moment, format_relative
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.output import Column, Detail, Listing, sanitize
+from dkronpy.console.parser import CommandParser, add_repeatable, parse_time
+from dkronpy.console.terminal import format_blackout, format_moment, format_relative
 
 if TYPE_CHECKING:
     from dkronpy.client import Silence

@@ -60,11 +60,11 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
 
 def _request_section(facts: MessageFacts, job: SubjectFacts, request: ApprovalRequest, title: str) -> MessageSection:
     """Say who may answer a run that waits for approval. Its data is only shown to those who sign in."""
-    run = f"{job.subject.name} {job.outage.group}"
+    run = f"{job.subject.name} {job.outage.run_id}"
     until = job_time_formatter(job.job, facts.now)(request.until)
     rows = (("Role", request.role), ("Answer by", until))
     if page := job_url(facts, job):
-        link = MessageLink("Approve or reject", f"{page}/runs/{job.outage.group}")
+        link = MessageLink("Approve or reject", f"{page}/runs/{job.outage.run_id}")
         return MessageSection(title, facts=rows, links=(link,))
     commands = (("To see it", "approvals"), ("To approve", "approve"), ("To reject", "reject"))
     return MessageSection(title, facts=(*rows, *((label, f"dkron job {verb} {run}") for label, verb in commands)))
@@ -152,7 +152,7 @@ def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFo
     if execution.scheduled_time != execution.fire:
         yield "Ran again for" if execution.rerun_of else "Scheduled for", format_time(execution.scheduled_time)
     label = "Due" if execution.trigger in FIRE_TRIGGERS else "Triggered"
-    yield label, format_time(execution.fire or execution.group) + by + delay
+    yield label, format_time(execution.fire or execution.run_id) + by + delay
     if execution.started and execution.finished and execution.state is not ExecutionState.LOST:
         yield "Ran for", format_span(execution.finished - execution.started)
     if job.error_line and execution.exit_code is not None:  # otherwise the subject line shows the result
@@ -329,7 +329,7 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
     if job.acknowledge_url:
         yield MessageLink("Acknowledge", job.acknowledge_url)
     if _can_rerun_help(job, execution):
-        run = f"&run={failed.group}" if (failed := _execution_to_repeat(job, execution)) else ""
+        run = f"&run={failed.run_id}" if (failed := _execution_to_repeat(job, execution)) else ""
         yield MessageLink("Run it again", f"{page}?dialog=rerun{run}")
     if job.can_be_acknowledged:
         yield MessageLink("Silence", f"{page}?dialog=silence")

@@ -86,11 +86,11 @@ class FactGatherer:
         if job is None or not facts.subject.has_outage:
             return facts
         runs = [stored.value for stored in self.mirror.executions.get(job.name, {}).values()]
-        is_running = any(run.group == outage.group and not run.state.is_final for run in runs)
-        group = outage.group if is_running and outage.problem is OutageKind.LONG else _last_run(outage)
+        is_running = any(run.run_id == outage.run_id and not run.state.is_final for run in runs)
+        run_id = outage.run_id if is_running and outage.problem is OutageKind.LONG else _last_run(outage)
         state = self.mirror.states.get(job.name)
         return replace(
-            _with_attempts(facts, [run for run in runs if run.group == group]),
+            _with_attempts(facts, [run for run in runs if run.run_id == run_id]),
             last_success=None if state is None else _success_before(state.value, outage),
             blocked_jobs=() if outage.ended else _find_blocked_jobs(job.name, self.mirror),
         )
@@ -98,17 +98,17 @@ class FactGatherer:
     async def _with_run(self, facts: SubjectFacts) -> SubjectFacts:
         subject = facts.subject
         name = subject.name
-        group = _last_run(facts.outage)
-        if not subject.has_outage or not group:  # a blocked job has no run
+        run_id = _last_run(facts.outage)
+        if not subject.has_outage or not run_id:  # a blocked job has no run
             return facts
         if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
-            recorded = (await self.history.query(ExecutionQuery(job=name, group=group), limit=1000)).executions
+            recorded = (await self.history.query(ExecutionQuery(job=name, run_id=run_id), limit=1000)).executions
             facts = _with_attempts(facts, [*recorded, *facts.run])
         run = facts.run
         if not run:  # several fires that did not run may share a record
-            older = ExecutionQuery(job=name, states=_NEVER_RAN_STATES, until=group)
+            older = ExecutionQuery(job=name, states=_NEVER_RAN_STATES, until=run_id)
             shared = (await self.history.query(older, limit=1)).executions
-            run = tuple(execution for execution in shared if execution.last >= group)
+            run = tuple(execution for execution in shared if execution.last >= run_id)
         if facts.outage.problem is OutageKind.LONG and _has_failed(run):  # the slow run has failed in the meantime
             subject = replace(subject, outage=replace(facts.outage, problem=OutageKind.FAILED, detail=""))
         return replace(facts, subject=subject, run=run)
@@ -121,11 +121,11 @@ class FactGatherer:
             facts = replace(facts, output=shown, error_line=_find_error_line(ran[0], output))
         if not facts.has_details or not facts.subject.has_outage:
             return facts
-        first = facts.outage.group or facts.outage.last or facts.outage.since
+        first = facts.outage.run_id or facts.outage.last or facts.outage.since
         before = ExecutionQuery(job=facts.subject.name, states=frozenset({ExecutionState.SUCCESS}), until=first - 1)
         if successes := (await self.history.query(before, limit=1)).executions:
             last = successes[0]
-            success = LastSuccess(last.decided or last.group, last.node, last.started or 0, last.finished or 0)
+            success = LastSuccess(last.decided or last.run_id, last.node, last.started or 0, last.finished or 0)
             facts = replace(facts, last_success=success)
         return facts
 
@@ -210,8 +210,8 @@ def _detail_priority(facts: SubjectFacts) -> tuple[bool, ...]:
 
 
 def _last_run(outage: Outage) -> int:
-    """Return the id (`group`) of the outage's last failed run."""
-    return outage.last or outage.group
+    """Return the id (`run_id`) of the outage's last failed run."""
+    return outage.last or outage.run_id
 
 
 def _has_failed(run: Sequence[Execution]) -> bool:
@@ -256,5 +256,5 @@ def _success_before(state: JobState, outage: Outage) -> LastSuccess | None:
     mark = state.last_good
     if mark is None or mark.finished > outage.since:
         return None
-    group, _, node = parse_execution_id(mark.id)
-    return LastSuccess(group, node, mark.started or 0, mark.finished)
+    run_id, _, node = parse_execution_id(mark.id)
+    return LastSuccess(run_id, node, mark.started or 0, mark.finished)

@@ -69,7 +69,7 @@ class Headline(NamedTuple):
 def describe_problem(facts: SubjectFacts, now: TimeNs) -> Headline:
     outage = facts.outage
     if facts.subject.request is not None:
-        return Headline(JobCondition.UNAPPROVED, JobCondition.UNAPPROVED.singular, reason=f"run {outage.group}")
+        return Headline(JobCondition.UNAPPROVED, JobCondition.UNAPPROVED.singular, reason=f"run {outage.run_id}")
     if outage.blocked_by and outage.ended:
         return Headline(JobCondition.BLOCKED, "was blocked", reason=f"it waited for {outage.blocked_by}")
     if outage.blocked_by:

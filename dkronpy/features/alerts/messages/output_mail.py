@@ -78,7 +78,7 @@ class OutputMailer:
         mail.set_content(text, cte="quoted-printable")
         await self._mailer.send(id, mail, choose_mail_server(account, settings), account.to, settings)
         if not execution.success:
-            self._mailed_failures[receiver, execution.job, execution.group, (execution.node,)] = None
+            self._mailed_failures[receiver, execution.job, execution.run_id, (execution.node,)] = None
             if len(self._mailed_failures) > _MAX_REMEMBERED_FAILURES:
                 del self._mailed_failures[next(iter(self._mailed_failures))]
 
@@ -88,7 +88,7 @@ class OutputMailer:
         for subject in filter(self._may_be_replaced, notification.subjects):
             outage = subject.outage
             await asyncio.sleep(min(outage.since + HEAD_START_NS - self._now(), HEAD_START_NS) / SECOND)
-            if (notification.receiver, subject.name, outage.group, outage.where) in self._mailed_failures:
+            if (notification.receiver, subject.name, outage.run_id, outage.where) in self._mailed_failures:
                 mailed.append(subject)
         subjects = tuple(subject for subject in notification.subjects if subject not in mailed)
         if not subjects:

@@ -188,7 +188,7 @@ def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
         "count": outage.count,
         "flapping": None if subject.flapping is None else _flapping_json(subject.flapping),
         "trend": None if subject.trend is None else _trend_json(subject.trend),
-        "approval": subject.request and _request_json(subject.request, outage.group),
+        "approval": subject.request and _request_json(subject.request, outage.run_id),
         "blocked": [*job.blocked_jobs],
         "blocked_by": outage.blocked_by,
         "instead_of": subject.instead_of,

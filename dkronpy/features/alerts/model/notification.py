@@ -49,7 +49,7 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
     opened_as: str = ""
     """The name of the job's incident, if a rename has made it differ from the job's name."""
     request: ApprovalRequest | None = None
-    """Set if the run `outage.group` waits for approval. The rest of `outage` is then only a placeholder."""
+    """Set if the run `outage.run_id` waits for approval. The rest of `outage` is then only a placeholder."""
 
     @property
     def has_outage(self) -> bool:
@@ -83,7 +83,7 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
     @property
     def topic(self) -> tuple[str, int]:
         """A newer subject replaces an older subject with the same topic."""
-        return self.key, self.outage.group if self.request else self.trend is not None
+        return self.key, self.outage.run_id if self.request else self.trend is not None
 
 
 class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

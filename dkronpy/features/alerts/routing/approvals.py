@@ -17,7 +17,7 @@ def announce_request(alerts: AlertState, run: Execution) -> None:
         return
     subject = NotificationSubject(
         job.name,
-        Outage(OutageKind.UNUSUAL, run.decided, scheduler.now, run.group, run.group, detail="it waits for approval"),
+        Outage(OutageKind.UNUSUAL, run.decided, scheduler.now, run.run_id, run.run_id, detail="it waits for approval"),
         urgent=scheduler.is_urgent(job),
         owner=job.owner,
         team=alerts.team_of(job.name, job),

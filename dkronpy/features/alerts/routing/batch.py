@@ -1,7 +1,7 @@
 """Turns pending outages and alarms into notifications, one batch at a time, as a part of the leader's planning.
 
 A batch first records in each job's state who is notified, then writes the notifications, and finally stores its id in
-`Cursor.notified`. That may take several *steps* (atomic commits of limited size). A batch whose id was never stored has
+`Cursor.notified`. That may take several commits. A batch whose id was never stored has
 no effect on the jobs' notification logs, so the next leader repeats it."""
 
 import math
@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.alarms import evaluate_alarms, find_alarm_reports
 from dkronpy.features.alerts.routing.blocked import descendants_of_broken
@@ -21,19 +21,19 @@ from dkronpy.features.alerts.state.pending import NotificationBatch
 from dkronpy.features.alerts.state.silences import is_over, next_window, silent_until
 from dkronpy.util.work import IncrementalWork
 
-MAX_EVALUATIONS_PER_STEP: Final = 500
-MAX_NOTIFICATIONS_PER_STEP: Final = 100
-MAX_SUBJECTS_PER_STEP: Final = MAX_NOTIFICATIONS_PER_STEP * MAX_SUBJECTS
+MAX_EVALUATIONS_PER_COMMIT: Final = 500
+MAX_NOTIFICATIONS_PER_COMMIT: Final = 100
+MAX_SUBJECTS_PER_COMMIT: Final = MAX_NOTIFICATIONS_PER_COMMIT * MAX_SUBJECTS
 """These limits keep a large batch from delaying scheduled runs. A leader that blocked on it would even be replaced, and
 so would each next leader that repeated the batch."""
 
 
-def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
-    """Record delivery results, start or continue a batch, and write as many changes as fit into the step."""
+def plan_notifications(alerts: AlertState, planned: Batch, now: TimeNs) -> None:
+    """Record delivery results, start or continue a batch, and write as many changes as fit into the commit."""
     scheduler = alerts.scheduler
     pending = alerts.pending
     outbox = alerts.outbox
-    for _ in range(min(len(outbox.deliveries), MAX_NOTIFICATIONS_PER_STEP)):
+    for _ in range(min(len(outbox.deliveries), MAX_NOTIFICATIONS_PER_COMMIT)):
         delivery = outbox.deliveries.popleft()
         outbox.record_delivery(delivery, now)
         outbox.note_broken_again(delivery.id, scheduler.states)
@@ -47,7 +47,7 @@ def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
         if not pending.last_batch_id:
             # If the cursor had no id, the next leader would take this batch's first notifications for all of them.
             pending.last_batch_id = 1
-            step.cursor = scheduler.cursor = replace(scheduler.cursor, notified=1)
+            planned.cursor = scheduler.cursor = replace(scheduler.cursor, notified=1)
         new_batch = pending.begin_batch(scheduler.states, now)
         # Jobs are taken from the end of the list, so this puts the dependents of broken jobs after the other jobs.
         new_batch.jobs = [*dict.fromkeys([*descendants_of_broken(scheduler, new_batch.jobs), *new_batch.jobs])]
@@ -55,25 +55,25 @@ def plan_notifications(alerts: AlertState, step: Step, now: TimeNs) -> None:
     if (batch := pending.batch) is not None:
         if scheduler.hold.active:  # this cluster is a standby, and the active cluster notifies about jobs
             batch.jobs.clear()
-        for _ in range(MAX_EVALUATIONS_PER_STEP):
-            if not batch.jobs or not step.has_room(1):
+        for _ in range(MAX_EVALUATIONS_PER_COMMIT):
+            if not batch.jobs or not planned.has_room(Cost.RECORD):
                 break
-            _evaluate_job(alerts, step, batch, batch.jobs.pop())
+            _evaluate_job(alerts, planned, batch, batch.jobs.pop())
         if not batch.jobs:
             batch.completion = batch.completion or _make_notifications(alerts, batch)
-            for _ in range(MAX_NOTIFICATIONS_PER_STEP):
+            for _ in range(MAX_NOTIFICATIONS_PER_COMMIT):
                 next(batch.completion, None)
-    _write_batch(alerts, step)
+    _write_batch(alerts, planned)
 
 
-def _evaluate_job(alerts: AlertState, step: Step, batch: NotificationBatch, name: str) -> None:
+def _evaluate_job(alerts: AlertState, planned: Batch, batch: NotificationBatch, name: str) -> None:
     scheduler = alerts.scheduler
     pending = alerts.pending
     job = scheduler.known_job(name)
     evaluation = JobEvaluation(alerts, batch, name)
     evaluation.run()
     if evaluation.state != scheduler.state(name):
-        step.set_state(scheduler.states, name, evaluation.state)
+        planned.set_state(scheduler.states, name, evaluation.state)
     pending.schedule_evaluation(name, evaluation.next_evaluation)
     for jobs, belongs in ((pending.open_jobs, evaluation.is_open), (pending.watched_jobs, evaluation.watched)):
         (jobs.add if belongs else jobs.discard)(name)
@@ -102,8 +102,8 @@ def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> Increme
         for time in filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until)):
             pending.start_batch_by(time)
     for (receiver, team), subjects in batch.subjects.items():
-        for start in range(0, len(subjects), MAX_SUBJECTS_PER_STEP):
-            part = subjects[start : start + MAX_SUBJECTS_PER_STEP]
+        for start in range(0, len(subjects), MAX_SUBJECTS_PER_COMMIT):
+            part = subjects[start : start + MAX_SUBJECTS_PER_COMMIT]
             alerts.outbox.add(receiver, team, part, alerts.scheduler.now)
             yield from repeat(None, math.ceil(len(part) / MAX_SUBJECTS))
     yield from alerts.outbox.prune(now, keep={*find_alarm_reports(alerts).values()})
@@ -111,17 +111,17 @@ def _make_notifications(alerts: AlertState, batch: NotificationBatch) -> Increme
     pending.last_batch_id = batch.id
 
 
-def _write_batch(alerts: AlertState, step: Step) -> None:
+def _write_batch(alerts: AlertState, planned: Batch) -> None:
     """Write the notifications. After the last one, complete the batch and delete the ended alarms and silences."""
     pending = alerts.pending
     outbox = alerts.outbox
-    while outbox.unwritten and step.has_room(1):
+    while outbox.unwritten and planned.has_room(Cost.RECORD):
         id = next(iter(outbox.unwritten))
         del outbox.unwritten[id]
-        step.put("notifications", id, outbox.notifications.get(id))
+        planned.put("notifications", id, outbox.notifications.get(id))
     if outbox.unwritten or pending.batch is not None:
         return
     if alerts.scheduler.cursor.notified != pending.last_batch_id:
-        step.cursor = alerts.scheduler.cursor = replace(alerts.scheduler.cursor, notified=pending.last_batch_id)
-    while pending.to_delete and step.has_room(1):
-        step.handled_requests.add(pending.to_delete.pop())
+        planned.cursor = alerts.scheduler.cursor = replace(alerts.scheduler.cursor, notified=pending.last_batch_id)
+    while pending.to_delete and planned.has_room(Cost.RECORD):
+        planned.handled_requests.add(pending.to_delete.pop())

@@ -54,7 +54,7 @@ def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
     blockages = [
         _blocked_outage(name, cause, state, due)
         for name in sorted(_find_blockers(alerts, job))
-        if (cause := alerts.scheduler.state(name).outage) and state.status_group <= cause.noticed
+        if (cause := alerts.scheduler.state(name).outage) and state.status_run_id <= cause.noticed
     ]
     if not blockages:
         return state
@@ -77,7 +77,7 @@ def _blocked_outage(name: str, cause: Outage, state: JobState, due: TimeNs) -> O
     problem = cause.newest if cause.newest and cause.newest in SLOW_OUTAGE_KINDS else cause.problem
     return Outage(
         OutageKind.LATE if problem in SLOW_OUTAGE_KINDS else OutageKind.MISSED,
-        max(cause.since, state.status_group),
+        max(cause.since, state.status_run_id),
         due,
         count=cause.count,
         detail=f"it waits for {name}, which {_PROBLEM_PHRASES[problem]}",

@@ -285,7 +285,7 @@ class JobEvaluation:
             return False
         self.watched = True
         open_runs = (*self._scheduler.runs.in_flight.get(name, ()), *self._scheduler.queue.by_job.get(name, ()))
-        return max(outage.last, outage.noticed) > entry.said or not {outage.group, outage.last}.isdisjoint(open_runs)
+        return max(outage.last, outage.noticed) > entry.said or not {outage.run_id, outage.last}.isdisjoint(open_runs)
 
     def _next_reminder(self, entry: NotifiedRecipient) -> TimeNs | None:
         """Return when to remind a receiver, or None for never. Daily reminders come in the morning."""

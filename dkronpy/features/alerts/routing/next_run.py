@@ -52,5 +52,5 @@ class NextRuns:
             return None
         if job.runs_only_on_request or not job.is_scheduled or (schedule := scheduler.schedule(job)) is None:
             return ON_REQUEST
-        fire = next_fire(job, schedule, max(scheduler.cursor.decided_until(job.name), job.since, state.status_group))
+        fire = next_fire(job, schedule, max(scheduler.cursor.decided_until(job.name), job.since, state.status_run_id))
         return None if fire is None else max(fire, scheduler.now)

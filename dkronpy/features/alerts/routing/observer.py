@@ -8,12 +8,12 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.model.runs.execution import Execution, Reason
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.chains.graph import blocking_problem
 from dkronpy.core.planner.hooks import PlanObserver, RunEnding
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.decisions import find_blocker
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import outages
 from dkronpy.features.alerts.routing.approvals import announce_request
@@ -25,9 +25,9 @@ from dkronpy.features.alerts.state.alerts import AlertState
 class AlertObserver(PlanObserver):
     def __init__(self, alerts: AlertState) -> None:
         self.alerts = alerts
-        for name, groups in alerts.scheduler.queue.unapproved.items():
-            for group in sorted(groups):
-                announce_request(alerts, alerts.scheduler.runs.placeholder(name, group))
+        for name, run_ids in alerts.scheduler.queue.unapproved.items():
+            for run_id in sorted(run_ids):
+                announce_request(alerts, alerts.scheduler.runs.placeholder(name, run_id))
 
     def on_awaiting_approval(self, run: Execution) -> None:
         announce_request(self.alerts, run)
@@ -50,9 +50,9 @@ class AlertObserver(PlanObserver):
             pending.add(sorted(scheduler.dependents.keys() & pending.open_jobs), scheduler.now)
         return state
 
-    def on_started_late(self, state: JobState, job: Job, fire: TimeNs, group: int) -> JobState:
+    def on_started_late(self, state: JobState, job: Job, fire: TimeNs, run_id: int) -> JobState:
         detail = f"it started {format_whole_seconds(self.alerts.scheduler.now - fire)} late"
-        problem = outages.RunProblem(OutageKind.LATE, group, fire, detail)
+        problem = outages.RunProblem(OutageKind.LATE, run_id, fire, detail)
         return outages.record_problem(self.alerts, state, job.name, problem)
 
     def on_skipped(self, state: JobState, job: Job, result: Execution) -> JobState:
@@ -91,21 +91,21 @@ class AlertObserver(PlanObserver):
         if state.overlaps:
             state = replace(state, overlaps=0)
         # A run that takes too long keeps the outage open, even after a newer run has succeeded.
-        was_awaited = state.status is JobStatus.SUCCESS and state.outage is not None and state.outage.last == run.group
+        was_awaited = state.status is JobStatus.SUCCESS and state.outage is not None and state.outage.last == run.run_id
         ends_outage = _ends_outage(alerts.scheduler, state, run, newest=newest) if is_for_past else newest
         if not (ends_outage or (was_awaited and not is_rerun)):
             return state
         if last is not None and last.result.success:
             anomaly = outages.describe_anomaly(job, last.previous_state, last.result)
             if anomaly and not outages.is_covered(state.outage, OutageKind.LATE):
-                problem = outages.RunProblem(OutageKind.UNUSUAL, run.group, run.ended_at, anomaly)
+                problem = outages.RunProblem(OutageKind.UNUSUAL, run.run_id, run.ended_at, anomaly)
                 return outages.record_problem(alerts, state, job.name, problem)
         past_time = run.first.scheduled_time if is_for_past else 0
         return outages.record_success(alerts, state, job.name, by_hand=run.is_user_triggered, past_time=past_time)
 
-    def plan(self, step: Step, now: TimeNs) -> None:
-        record_overdue_runs(self.alerts, step, now)
-        plan_notifications(self.alerts, step, now)
+    def plan(self, batch: Batch, now: TimeNs) -> None:
+        record_overdue_runs(self.alerts, batch, now)
+        plan_notifications(self.alerts, batch, now)
 
     def wake_at(self, now: TimeNs) -> TimeNs | None:
         pending = self.alerts.pending
@@ -120,12 +120,12 @@ def _ends_outage(scheduler: SchedulerState, state: JobState, rerun: Run, *, newe
     outage = state.outage
     if outage is None or outage.ended:
         return newest
-    if outage.group == outage.last == rerun.group:  # nothing was wrong, except that this run took too long
+    if outage.run_id == outage.last == rerun.run_id:  # nothing was wrong, except that this run took too long
         return True
     if outage.blocked_by:
         return newest and blocking_problem(scheduler.state(outage.blocked_by), include_slow=True) is None
     # The scheduler still has the state from before this run's end.
-    is_about_later_run = scheduler.state(rerun.job).status_group < outage.last != rerun.group
+    is_about_later_run = scheduler.state(rerun.job).status_run_id < outage.last != rerun.run_id
     has_failed = (outage.newest or outage.problem) is OutageKind.FAILED
     return newest and (has_failed or not is_about_later_run or rerun.first.rerun_of in (0, outage.last))
 

@@ -1,7 +1,7 @@
 """Records outages in a job's state. An outage lasts from the job's first failure until it works again.
 
 The functions return a new `JobState`, which the leader commits together with the run's result, so no failure is stored
-without its pending notification. Giving an outage a new `due` time causes a new notification. A `group` is the id of a
+without its pending notification. Giving an outage a new `due` time causes a new notification. A `run_id` is the id of a
 run, and `by_hand` marks runs that a user started."""
 
 from collections.abc import Sequence
@@ -48,7 +48,7 @@ class RunProblem(NamedTuple):
     """A problem of one or more `runs` on the nodes in `where`. `node` is an absent node that caused it."""
 
     kind: OutageKind
-    group: int
+    run_id: int
     since: TimeNs
     detail: str = ""
     node: str = ""
@@ -62,7 +62,7 @@ class RunProblem(NamedTuple):
 
 def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunProblem) -> JobState:
     """Begin or continue the job's outage."""
-    kind, group, since, detail, node, where, cause, by_hand, count, is_news = problem
+    kind, run_id, since, detail, node, where, cause, by_hand, count, is_news = problem
     scheduler = alerts.scheduler
     if is_shadow_job(scheduler, job):
         return state
@@ -73,13 +73,13 @@ def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunPr
         count += state.overlaps  # the runs that were skipped or replaced just before the outage belong to it
     # An empty name stands for the nodes that are left out.
     where = (*where[:_MAX_NAMED_NODES], "") if len(where) > _MAX_NAMED_NODES else tuple(where or filter(None, [node]))
-    new = Outage(kind, since, pending.due_time(now), group, group, count, node, detail)
+    new = Outage(kind, since, pending.due_time(now), run_id, run_id, count, node, detail)
     new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=kind in SLOW_OUTAGE_KINDS)
     if old is None or (old.ended and not _should_reopen(alerts, job, state, old)):
         outage = mark_relapse(alerts, job, old, new)
         state = replace(state, told=state.told or StagedNotificationLog())
     else:
-        count = 0 if group == old.last else count
+        count = 0 if run_id == old.last else count
         outage = _merge_outage(old, replace(new, count=count), is_news=is_news)
         if _meets_threshold(scheduler, job, outage) and not _meets_threshold(scheduler, job, old):
             outage = replace(outage, due=new.due)  # notify even if the job recovers before the next batch
@@ -99,8 +99,8 @@ def _merge_outage(old: Outage, new: Outage, *, is_news: bool) -> Outage:
     by_hand = old.by_hand and new.by_hand
     overdue = old.overdue or new.overdue
     if is_news or _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
-        first_run = old.group or new.group
-        return replace(new, since=old.since, group=first_run, count=count, by_hand=by_hand, overdue=overdue)
+        first_run = old.run_id or new.run_id
+        return replace(new, since=old.since, run_id=first_run, count=count, by_hand=by_hand, overdue=overdue)
     continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0, mended_for=0)
     newest = None if new.problem is old.problem else new.problem
     return replace(continued, last=new.last, noticed=new.noticed, where=new.where, cause=new.cause, newest=newest)
@@ -175,7 +175,7 @@ def record_success(
         state = replace(state, flapping=None if is_over else replace(flapping, runs=flapping.runs + 1))
     if job in pending.awaiting_success:
         pending.add((job,), now)
-    if old is None or old.ended or (old.blocked_by and state.status_group < old.noticed):
+    if old is None or old.ended or (old.blocked_by and state.status_run_id < old.noticed):
         return state  # a run from before the job was blocked doesn't end the outage
     pending.add((job,), now)
     # If nobody knows of the outage yet, the message about it also says that it has ended.
@@ -229,7 +229,7 @@ def record_failed_run(
     away = [node for node in lost_on if node not in alerts.scheduler.nodes.spools]  # only connected nodes have an entry
     node = away[0] if away and len(away) == len(failed) else ""
     where = [execution.node for execution in failed]
-    problem = RunProblem(OutageKind.FAILED, run.group, run.ended_at, "", node, where, cause, run.is_user_triggered)
+    problem = RunProblem(OutageKind.FAILED, run.run_id, run.ended_at, "", node, where, cause, run.is_user_triggered)
     return record_problem(alerts, state, run.job, problem)
 
 
@@ -245,9 +245,9 @@ def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Exe
     lacks_node = result.state is ExecutionState.MISSED and result.reason == Reason.SUPERSEDED
     lacks_node = lacks_node or result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED)
     node = find_absent_node(alerts.scheduler, state, job) if lacks_node else ""
-    since = result.group if result.trigger is Trigger.BACKFILL else result.fire
+    since = result.run_id if result.trigger is Trigger.BACKFILL else result.fire
     by_hand = result.trigger in USER_TRIGGERS
-    problem = RunProblem(OutageKind.MISSED, result.group, since, detail, node, by_hand=by_hand, runs=result.count)
+    problem = RunProblem(OutageKind.MISSED, result.run_id, since, detail, node, by_hand=by_hand, runs=result.count)
     # Users who heard that the run is late expect it to start, and no later fire will show them that it did not.
     was_late = state.outage is not None and state.outage.problem is OutageKind.LATE
     if was_late and _is_last_fire(alerts.scheduler, job, result):

@@ -8,13 +8,19 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import last_finished_execution
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import AUTOMATIC_TRIGGERS, Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import (
+    AUTOMATIC_TRIGGERS,
+    Execution,
+    ExecutionKey,
+    ExecutionState,
+    Reason,
+    Trigger,
+)
+from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.results.counters import DURATION_SAMPLE_SIZE
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_duration, format_whole_seconds
 from dkronpy.features.alerts.routing import outages
 from dkronpy.features.alerts.routing.outages import RunProblem, is_covered, is_shadow_job
@@ -30,20 +36,22 @@ _DEFAULT_DURATION_LIMIT_NS: Final = DAY
 _QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 
 
-def record_overdue_runs(alerts: AlertState, step: Step, now: TimeNs) -> None:
-    """Record outages for overdue runs until the step (the next commit) is full. The next step continues."""
+def record_overdue_runs(alerts: AlertState, batch: Batch, now: TimeNs) -> None:
+    """Record outages for overdue runs until the batch (the next commit) is full. The next batch continues."""
     if not alerts.unchecked_jobs:
         if now < alerts.next_overdue_check:
             return
         alerts.unchecked_jobs.extend(alerts.scheduler.runs.in_flight | alerts.scheduler.queue.by_job)
     alerts.next_overdue_check = now + CHECK_INTERVAL_NS  # The pause after a long check leaves room for notifications.
-    # A new leader can have more results than one step takes. Their executions only seem to be running.
-    ended = {report.key for report in alerts.scheduler.inbox.ended} if step.has_room(1) else set[ExecutionKey]()
-    while alerts.unchecked_jobs and step.has_room(1):
-        _check_job(alerts, step, alerts.unchecked_jobs.popleft(), ended, now)
+    # A new leader can have more results than one batch takes. Their executions only seem to be running.
+    ended = (
+        {report.key for report in alerts.scheduler.inbox.ended} if batch.has_room(Cost.RECORD) else set[ExecutionKey]()
+    )
+    while alerts.unchecked_jobs and batch.has_room(Cost.RECORD):
+        _check_job(alerts, batch, alerts.unchecked_jobs.popleft(), ended, now)
 
 
-def _check_job(alerts: AlertState, step: Step, name: str, ended: set[ExecutionKey], now: TimeNs) -> None:
+def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[ExecutionKey], now: TimeNs) -> None:
     """Record the job's overdue runs. This changes at most one record: the job's state."""
     scheduler = alerts.scheduler
     paused = scheduler.is_paused
@@ -63,14 +71,14 @@ def _check_job(alerts: AlertState, step: Step, name: str, ended: set[ExecutionKe
             kind, detail = overdue
             node = "" if execution.reported or execution.node in scheduler.nodes.spools else execution.node
             if _is_recorded(scheduler, job.name, kind, node, by_hand=run.is_user_triggered):
-                _block_dependents_again(alerts, step, job, execution)
+                _block_dependents_again(alerts, batch, job, execution)
                 continue
             if execution.reason == Reason.NO_TARGET:
                 node = outages.find_absent_node(scheduler, state, job)
             where = [execution.node] if execution.node else []
-            since = run.group if execution.trigger is Trigger.BACKFILL else execution.fire
-            problem = RunProblem(kind, run.group, since, detail, node, where, by_hand=run.is_user_triggered)
-            step.set_state(scheduler.states, job.name, outages.record_problem(alerts, state, job.name, problem))
+            since = run.run_id if execution.trigger is Trigger.BACKFILL else execution.fire
+            problem = RunProblem(kind, run.run_id, since, detail, node, where, by_hand=run.is_user_triggered)
+            batch.set_state(scheduler.states, job.name, outages.record_problem(alerts, state, job.name, problem))
 
 
 def _is_recorded(
@@ -85,7 +93,7 @@ def _is_recorded(
     return outage.overdue or (job.notify.min_failures == 1 and name not in scheduler.dependents)
 
 
-def _block_dependents_again(alerts: AlertState, step: Step, job: Job, execution: Execution) -> None:
+def _block_dependents_again(alerts: AlertState, batch: Batch, job: Job, execution: Execution) -> None:
     """Update the outage's `noticed` time if the execution has become overdue since then. Dependent jobs that have run
     in between then count as blocked again."""
     scheduler = alerts.scheduler
@@ -93,25 +101,25 @@ def _block_dependents_again(alerts: AlertState, step: Step, job: Job, execution:
     if job.name not in scheduler.dependents or state.outage is None:
         return
     if _find_problem(alerts, job, execution, state.outage.noticed) is None:
-        step.set_state(scheduler.states, job.name, replace(state, outage=replace(state.outage, noticed=scheduler.now)))
+        batch.set_state(scheduler.states, job.name, replace(state, outage=replace(state.outage, noticed=scheduler.now)))
         alerts.pending.add((job.name,), scheduler.now)
 
 
 def _unfinished_runs(scheduler: SchedulerState, name: str) -> Iterator[Run]:
     """Yield a job's unfinished runs. Thousands may be queued, so skip the queued runs once the job's outage covers
     their delay, unless the job has dependents."""
-    for group in scheduler.runs.in_flight.get(name, ()):
-        yield scheduler.runs[name, group]
-    for group in scheduler.queue.by_job.get(name, ()):
+    for run_id in scheduler.runs.in_flight.get(name, ()):
+        yield scheduler.runs[name, run_id]
+    for run_id in scheduler.queue.by_job.get(name, ()):
         if name not in scheduler.dependents and _is_recorded(scheduler, name, OutageKind.LATE):
             break
-        yield scheduler.runs[name, group]
+        yield scheduler.runs[name, run_id]
 
 
 def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeNs) -> tuple[OutageKind, str] | None:
     """Return the problem of an unfinished execution with a description, or None if it is not overdue."""
     if execution.state is ExecutionState.RUNNING and execution.started is not None:
-        if not _is_too_long(alerts.scheduler, job, execution.group, execution.started, now):
+        if not _is_too_long(alerts.scheduler, job, execution.run_id, execution.started, now):
             return None
         usual = f"expected are at most {format_duration(job.expected)}"
         if not job.expected:
@@ -131,7 +139,7 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
     return OutageKind.LATE, f"it should have started {format_whole_seconds(late)} ago{why}"
 
 
-def _is_too_long(scheduler: SchedulerState, job: Job, group: int, started: TimeNs, now: TimeNs) -> bool:
+def _is_too_long(scheduler: SchedulerState, job: Job, run_id: int, started: TimeNs, now: TimeNs) -> bool:
     took = now - started
     if job.expected:
         return took > job.expected
@@ -140,16 +148,16 @@ def _is_too_long(scheduler: SchedulerState, job: Job, group: int, started: TimeN
     state = scheduler.state(job.name)
     if state.longest and state.figures.observed >= DURATION_SAMPLE_SIZE:
         return took > max(2 * state.longest, _MIN_DURATION_LIMIT_NS)
-    return took > _DEFAULT_DURATION_LIMIT_NS and _was_due_again(scheduler, job, group, started, now)
+    return took > _DEFAULT_DURATION_LIMIT_NS and _was_due_again(scheduler, job, run_id, started, now)
 
 
-def _was_due_again(scheduler: SchedulerState, job: Job, group: int, started: TimeNs, now: TimeNs) -> bool:
+def _was_due_again(scheduler: SchedulerState, job: Job, run_id: int, started: TimeNs, now: TimeNs) -> bool:
     """Return whether the job was due again since a run began. This exempts services that are started only once."""
-    if scheduler.state(job.name).status_group > group:
+    if scheduler.state(job.name).status_run_id > run_id:
         return True
     if job.dependency is not None:
         ends = [last_finished_execution(scheduler.state(name)) for name in job.dependency.names]
-        return any(end is not None and end.finished > max(group, started) for end in ends)
+        return any(end is not None and end.finished > max(run_id, started) for end in ends)
     schedule = scheduler.schedule(job)
-    after = max(group, started)
+    after = max(run_id, started)
     return schedule is not None and scheduler.exclusions.next_fire(job, schedule, after, until=now) is not None

@@ -187,7 +187,7 @@ def _describe_waiting_work(lead: LeaderView) -> str:
         if scheduler.fair_queue.sizes[Work.QUEUED_RUN]:
             duration = format_approximate_duration((lead.now() - scheduler.load.since) / SECOND)
             return f"Queued runs have been waiting for busy nodes for {duration}."
-        if waiting := sum(len(line.groups) for lines in scheduler.triggers.lines.values() for line in lines.values()):
+        if waiting := sum(len(line.run_ids) for lines in scheduler.triggers.lines.values() for line in lines.values()):
             return f"A burst of triggered runs is due, with {waiting:,} yet to start."
         if waiting := scheduler.fair_queue.sizes[Work.RETRY]:
             return f"A burst of retries is due, with {waiting:,} yet to start."

@@ -112,4 +112,4 @@ class OverdueFireDetector:
         except (HistoryError, TimeoutError) as error:
             log.debug("can't check a fire: %s", str(error) or "the history does not answer", extra={"job": name})
             return True
-        return any(max(execution.group, execution.last) >= fire for execution in newest.executions)
+        return any(max(execution.run_id, execution.last) >= fire for execution in newest.executions)

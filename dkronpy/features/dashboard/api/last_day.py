@@ -165,7 +165,7 @@ class LastDayCounter(ContextUser):
             return
         if (minute := self._minute_at(execution.started)) is not None:
             minute.late = max(minute.late, delay)
-        if (minute := self._minute_at(execution.group)) is not None:
+        if (minute := self._minute_at(execution.run_id)) is not None:
             minute.due_late = max(minute.due_late, delay)
 
     def _count_end(self, execution: Execution, deleted_until: TimeNs | None) -> None:
@@ -173,7 +173,7 @@ class LastDayCounter(ContextUser):
         name, so it is not a problem of the current job."""
         if is_trial(execution.job) or is_in_trash(execution.job):
             return
-        if execution.success and (due := self._minute_at(execution.group)) is not None:
+        if execution.success and (due := self._minute_at(execution.run_id)) is not None:
             due.due_success += 1
         end = _end_time(execution)
         minute = self._minute_at(end)
@@ -233,4 +233,4 @@ class LastDayCounters(PerVisibility[LastDayCounter]):
 
 def _end_time(execution: Execution) -> TimeNs:
     """Return the time when the execution ended, or when a skipped or missed fire was decided."""
-    return execution.finished or execution.decided or execution.group
+    return execution.finished or execution.decided or execution.run_id

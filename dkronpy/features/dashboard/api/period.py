@@ -148,7 +148,7 @@ class PeriodFailures(ContextUser):
         jobs = visibility.jobs
         working = (name for name in failed if name in jobs and name not in self._mirror.outages)
         candidates = [failed[name] for name in working if not jobs[name].value.shadow]
-        latest = heapq.nlargest(MAX_LISTED_JOBS, candidates, key=lambda runs: runs[0].group)
+        latest = heapq.nlargest(MAX_LISTED_JOBS, candidates, key=lambda runs: runs[0].run_id)
         shown = [run for run in await asyncio.gather(*map(self._last_failure, latest)) if run is not None]
         times = await asyncio.gather(*map(self._find_recovery_time, shown))
         lines = await read_last_lines(self._executions, visibility, shown)
@@ -172,7 +172,7 @@ class PeriodFailures(ContextUser):
         for execution in runs[:_MAX_RETRY_CHECKS]:
             if not 0 < execution.attempt <= retries:  # no retry was due, so there is no need to look for one
                 return execution
-            query = ExecutionQuery(job=execution.job, group=execution.group)
+            query = ExecutionQuery(job=execution.job, run_id=execution.run_id)
             failures, _ = await self._executions.page(query, limit=MAX_EXECUTIONS_PER_RUN)
             if failures and not Run(failures).was_retried(execution):
                 return execution
@@ -205,15 +205,15 @@ class PeriodFailures(ContextUser):
     async def _find_recovery_time(self, run: Execution) -> TimeNs | None:
         """Return when the run's job worked again; None if it has not succeeded since."""
         outage = state_of(self._mirror, run.job).outage
-        if outage is not None and outage.ended and outage.group <= run.group <= outage.last:
+        if outage is not None and outage.ended and outage.run_id <= run.run_id <= outage.last:
             return outage.ended
-        later = ExecutionQuery(job=run.job, states=frozenset({ExecutionState.SUCCESS}), since=run.group + 1)
+        later = ExecutionQuery(job=run.job, states=frozenset({ExecutionState.SUCCESS}), since=run.run_id + 1)
         newest, _ = await self._executions.page(later, limit=1)
         if not newest:
             return None
-        start = run.group + 1
+        start = run.run_id + 1
         length = MINUTE
-        while start < newest[0].group:  # lists begin with the newest run: look for the first one in growing steps
+        while start < newest[0].run_id:  # lists begin with the newest run: look for the first one in growing steps
             step = replace(later, since=start, until=start + length - 1)
             if runs := (await self._executions.page(step, limit=_PAGE_SUCCESSES))[0]:
                 return runs[-1].finished

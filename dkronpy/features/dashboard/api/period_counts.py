@@ -102,7 +102,7 @@ class PeriodCounter(ContextUser):
         first = period.since - period.since % step
         missed, complete = await self._read_missed(period, jobs, sum(columns["missed"]) + sum(columns["skipped"]))
         for execution in missed:
-            index = (execution.group - first) // step
+            index = (execution.run_id - first) // step
             counted = columns[execution.state.value]
             counted[index] = max(counted[index] - 1, 0)
             columns["missed"][index] += execution.count
@@ -111,7 +111,7 @@ class PeriodCounter(ContextUser):
             executions, has_all = await self._executions.newest(older, _MAX_READ_EXECUTIONS)
             complete &= has_all
             for execution in executions:
-                index = (execution.group - first) // step
+                index = (execution.run_id - first) // step
                 if execution.start_delay is not None:
                     late[index] = max(late[index], execution.start_delay)
         seconds = [round(delay / SECOND, 3) if delay >= 0 else None for delay in late]

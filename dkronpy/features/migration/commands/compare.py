@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError, as_usage_error
-from dkronpy.cli.base.output import Column, Detail, Listing, OutputFormat, sanitize
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
-from dkronpy.cli.base.terminal import format_time, wrap_text
+from dkronpy.console.context import CommandContext, ExitCode, UsageError, as_usage_error
+from dkronpy.console.output import Column, Detail, Listing, OutputFormat, sanitize
+from dkronpy.console.parser import CommandParser, add_flag, add_repeatable
+from dkronpy.console.terminal import format_time, wrap_text
 from dkronpy.core.values.units import format_approximate_duration, parse_duration
 from dkronpy.util.plain_text import join_names
 

@@ -13,9 +13,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError, as_usage_error
-from dkronpy.cli.base.files import display_name, read_data
-from dkronpy.cli.base.output import sanitize
+from dkronpy.console.context import CommandContext, CommandError, UsageError, as_usage_error
+from dkronpy.console.files import display_name, read_data
+from dkronpy.console.output import sanitize
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import strip_tag_count
 from dkronpy.core.schedule import local_zone

@@ -9,11 +9,11 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import takewhile
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.output import Column, Listing
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_time, parse_count
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import Refused, Unavailable, Unreachable
+from dkronpy.console.context import CommandContext, ExitCode, UsageError
+from dkronpy.console.output import Column, Listing
+from dkronpy.console.parser import CommandParser, add_flag, add_time, parse_count
+from dkronpy.console.terminal import format_time
 
 if TYPE_CHECKING:
     from dkronpy.client import Move

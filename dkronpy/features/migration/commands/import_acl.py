@@ -5,12 +5,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, as_usage_error
-from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable
+from dkronpy.console.context import CommandContext, ExitCode, as_usage_error
+from dkronpy.console.output import Listing, OutputFormat, sanitize, state_style
+from dkronpy.console.parser import CommandParser, add_flag, add_repeatable
 
 if TYPE_CHECKING:
-    from dkronpy.cli.jobs.apply.kinds import PlannedChange
+    from dkronpy.features.documents.kinds import PlannedChange
     from dkronpy.features.migration.sources.dkron.acl_roles import PolicyRoles
 
 _HELP_DETAILS: Final = """\
@@ -36,7 +36,7 @@ def add_command_to(group: CommandParser) -> None:
 
 
 def import_acl(context: CommandContext, arguments: Namespace) -> ExitCode:
-    from dkronpy.cli.jobs.apply.kinds import write_change
+    from dkronpy.features.documents.kinds import write_change
 
     with as_usage_error("nothing was changed: "):
         imported = _read_policy_files(arguments.files)
@@ -54,7 +54,7 @@ def import_acl(context: CommandContext, arguments: Namespace) -> ExitCode:
 
 def _read_policy_files(names: Sequence[str]) -> list[PolicyRoles]:
     """Read the policies in files or directories, and convert each to roles. Raises CommandError and ValueError."""
-    from dkronpy.cli.base.files import display_name, list_document_files, read_input_file
+    from dkronpy.console.files import display_name, list_document_files, read_input_file
     from dkronpy.features.migration.sources.dkron.acl_policies import read_policies
     from dkronpy.features.migration.sources.dkron.acl_roles import convert_policy
 
@@ -67,7 +67,7 @@ def _read_policy_files(names: Sequence[str]) -> list[PolicyRoles]:
 
 def _plan_roles(context: CommandContext, imported: Sequence[PolicyRoles], users: list[str]) -> dict[str, PlannedChange]:
     """Check each role, and compare it with the server's. Raises ValueError."""
-    from dkronpy.cli.jobs.apply.kinds import plan_change
+    from dkronpy.features.documents.kinds import plan_change
     from dkronpy.util.files.documents import FileDocument
 
     documents: dict[str, FileDocument] = {}

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, ExitCode
-from dkronpy.cli.base.parser import CommandParser
-from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.console.context import CommandContext, ExitCode
+from dkronpy.console.parser import CommandParser
+from dkronpy.console.terminal import ProgressLine
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.commands.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 

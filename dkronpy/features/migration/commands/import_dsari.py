@@ -6,10 +6,10 @@ from collections.abc import Container, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, CommandError, ExitCode, UsageError
-from dkronpy.cli.base.output import Listing, OutputFormat, sanitize
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs
-from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
+from dkronpy.console.output import Listing, OutputFormat, sanitize
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs
+from dkronpy.console.terminal import ProgressLine
 from dkronpy.features.migration.commands.import_jobs import IMPORT_HELP_DETAILS, import_jobs, translate_read_errors
 
 if TYPE_CHECKING:

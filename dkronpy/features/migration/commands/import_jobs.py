@@ -8,9 +8,9 @@ from collections.abc import Callable, Container, Generator, Iterable, Iterator, 
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.output import Listing, OutputFormat, sanitize, state_style
-from dkronpy.cli.base.terminal import ProgressLine
+from dkronpy.console.context import CommandContext, ExitCode, UsageError
+from dkronpy.console.output import Listing, OutputFormat, sanitize, state_style
+from dkronpy.console.terminal import ProgressLine
 from dkronpy.core.values.units import TimeNs
 
 if TYPE_CHECKING:

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.files import display_name, read_data, read_text
-from dkronpy.cli.base.output import sanitize
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_pairs, add_repeatable, parse_pair
-from dkronpy.cli.record.command_line import TLS_FILE_VARIABLES
 from dkronpy.client import DEFAULT_URL
+from dkronpy.console.context import CommandContext, ExitCode, UsageError
+from dkronpy.console.files import display_name, read_data, read_text
+from dkronpy.console.output import sanitize
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable, parse_pair
+from dkronpy.console.tls_options import TLS_FILE_VARIABLES
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.commands.import_jobs import IMPORT_HELP_DETAILS, import_jobs
 from dkronpy.util.files.text import decode_document

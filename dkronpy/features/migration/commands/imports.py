@@ -1,6 +1,6 @@
 """`dkron import …`: the command group and the options that its commands share."""
 
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.console.parser import CommandParser, add_flag
 from dkronpy.features.migration.commands import import_acl, import_dkron, import_dsari, import_schedulers
 
 

@@ -4,8 +4,8 @@ compared with its counterpart, the same job in the scheduler that the user migra
 from argparse import Namespace
 from typing import Final
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.parser import CommandParser, add_flag
+from dkronpy.console.context import CommandContext
+from dkronpy.console.parser import CommandParser, add_flag
 
 _HELP_DETAILS: Final = """\
 A shadow job only records when and where it would have run. It starts nothing

@@ -100,7 +100,7 @@ class SourceMachine(NamedTuple):
     def _read_copied_users(self) -> Iterator[MachineUser]:
         groups = _GROUP_PATTERN.findall(self.read_text("/etc/group"))
         for name, uid, gid, home, shell in _PASSWD_PATTERN.findall(self.read_text("/etc/passwd")):
-            own = {group: int(id_) for group, id_, members in groups if id_ == gid or name in members.split(",")}
+            own = {run_id: int(id_) for run_id, id_, members in groups if id_ == gid or name in members.split(",")}
             yield MachineUser(name, int(uid), home, int(gid), shell, own)
 
     def read_zone(self) -> str:

@@ -46,7 +46,7 @@ MAX_FIRES_PER_BATCH: Final = 1000
 """After this many fires, other tasks of the event loop get a turn."""
 _EXECUTIONS_PER_PAGE: Final = 1000
 _MAX_GROUP_OFFSET_NS: Final = 1000
-"""The history is searched by a run's `group` number, which can be this much greater than the run's fire time."""
+"""The history is searched by a run's `run_id` number, which can be this much greater than the run's fire time."""
 _NOT_RUN_STATES: Final = frozenset({ExecutionState.SKIPPED, ExecutionState.MISSED})
 
 

@@ -31,7 +31,7 @@ async def store_document(options: ElasticsearchProcessorConfig, result: Processo
     login = None
     if options.config:
         config = await read_config_entry("elasticsearch", options.config, ElasticsearchConfig)
-        date = TemplateTime(execution.finished or execution.group).format(config.index_date_format)
+        date = TemplateTime(execution.finished or execution.run_id).format(config.index_date_format)
         try:
             urls = parse_urls(config.url)
             index = check_index(f"{config.index}-{date}" if date else config.index)
@@ -58,11 +58,11 @@ async def _stream_document(result: ProcessorInput) -> AsyncGenerator[bytes]:
     execution = result.execution
     times = {"started_at": execution.started, "finished_at": execution.finished}
     fields = {
-        "@timestamp": format_rfc3339(execution.finished or execution.group),
+        "@timestamp": format_rfc3339(execution.finished or execution.run_id),
         "job_name": execution.job,
         "node_name": execution.node,
         "execution": execution.id,
-        "group": execution.group,
+        "group": execution.run_id,
         "attempt": execution.attempt,
         "state": execution.state,
         "success": execution.success,

@@ -31,7 +31,7 @@ async def send_mail(options: EmailProcessorConfig, result: ProcessorInput, maile
     if provider is not None:
         message = msgspec.structs.replace(message, subject=f"{provider.subject_prefix}{message.subject}")
     execution = result.execution
-    now = execution.finished or execution.group
+    now = execution.finished or execution.run_id
     # This placeholder notification puts the mail into the same thread as the job's alert mails.
     subject = NotificationSubject(execution.job, Outage(OutageKind.FAILED, since=now, due=now))
     id = f"{execution.job}-{execution.id}"

@@ -51,7 +51,7 @@ async def send_to_fluent(result: ProcessorInput) -> str:
 
 async def _send(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, execution: Execution, text: str) -> None:
     """Send a record, and wait until it is acknowledged. Raises OSError and msgspec.DecodeError."""
-    seconds, ns = divmod(execution.finished or execution.group, SECOND)
+    seconds, ns = divmod(execution.finished or execution.run_id, SECOND)
     time = msgspec.msgpack.Ext(_EVENT_TIME_EXT_TYPE, struct.pack(">II", seconds, ns))
     record = {
         "host": execution.node,

@@ -19,8 +19,7 @@ from dkronpy.cluster.config import Settings
 from dkronpy.cluster.config.loading import config_directories
 from dkronpy.cluster.config.sources import CONFIG_SUFFIXES, read_config, scalar_text
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk
 from dkronpy.core.model.runs.explanation import explain_failure
 from dkronpy.core.schedule.wording import format_span, job_time_formatter
 from dkronpy.features.alerts.messages.http import DeliveryError
@@ -84,7 +83,7 @@ class LongOutputBuffer:
                 for chunk in added:
                     await asyncio.to_thread(buffer.write, chunk.offset, chunk.data)
             except OSError as error:
-                log.warning("the processors only get the end of a long output: %s", error, extra={"job": key[0]})
+                log.warning("the processors only get the end of a long output: %s", error, extra={"job": key.job})
                 self.forget(key)
                 self._lost.add(key)
 
@@ -199,7 +198,7 @@ async def write_execution_message(result: ProcessorInput) -> AlertMessage:
     job = result.job
     execution = result.execution
     outputs = await result.history.read_tails([execution.key], tail=_MESSAGE_TAIL_BYTES)
-    format_time = job_time_formatter(job, execution.finished or execution.group)
+    format_time = job_time_formatter(job, execution.finished or execution.run_id)
     reason = "" if execution.success else explain_failure(execution)
     facts = {
         "Job": job.displayname,

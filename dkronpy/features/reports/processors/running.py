@@ -12,8 +12,7 @@ from functools import partial
 
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.core.options import processors
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.messages.http import DeliveryError

@@ -218,7 +218,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
         elif len(jobs) < len(self._mirror.jobs) or node is None:
             query = replace(query, jobs=frozenset(jobs))
         newest, complete = await self._executions.newest(query, most)
-        cut = None if complete or newest[-1].group < axis.start else newest[-1].group
+        cut = None if complete or newest[-1].run_id < axis.start else newest[-1].run_id
         return [*{run.key: run for run in (*runs, *newest)}.values()], cut
 
     async def _find_overlaps(

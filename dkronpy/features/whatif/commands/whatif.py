@@ -4,10 +4,10 @@ import argparse
 from datetime import date, datetime, time, timedelta
 from typing import Any, Final, cast
 
-from dkronpy.cli.base.context import CommandContext, UsageError
-from dkronpy.cli.base.parser import CommandParser, add_flag, add_repeatable, add_time
-from dkronpy.cli.jobs.apply.files import FileObject, locate_problem, read_files, split_documents
 from dkronpy.client import Refused
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.parser import CommandParser, add_flag, add_repeatable, add_time
+from dkronpy.features.documents.files import FileObject, locate_problem, read_files, split_documents
 
 _HELP_DETAILS = """\
 Compares the upcoming runs with and without your changes. Files have the same

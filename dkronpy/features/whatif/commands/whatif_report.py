@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Column, Listing, OutputFormat
-from dkronpy.cli.base.terminal import wrap_text
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Column, Listing, OutputFormat
+from dkronpy.console.terminal import wrap_text
 from dkronpy.core.values.units import SECOND, format_duration
 from dkronpy.util.plain_text import pluralize
 

@@ -208,7 +208,7 @@ class TimelineBuilder:
             in_other_group = track.kind is TrackKind.GROUP and run.concurrency_group not in ("", track.name)
             if run.job in self.jobs and run.reason != Reason.SHADOW and not in_other_group:
                 interval = self._to_interval(run)
-                if (other := attempts.get(key := (run.job, run.group, run.attempt))) is not None:
+                if (other := attempts.get(key := (run.job, run.run_id, run.attempt))) is not None:
                     worst = min(interval, other, key=lambda each: _STATES_WORST_FIRST.index(each.state))
                     start = min(interval.start, other.start)
                     end = max(interval.end, other.end)
@@ -218,7 +218,7 @@ class TimelineBuilder:
         return [*attempts.values()]
 
     def _to_interval(self, run: Execution) -> RunInterval:
-        due = run.fire or run.group
+        due = run.fire or run.run_id
         if not run.state.may_have_run:
             state = ExecutionState.MISSED if run.counts_as_missed else run.state
             return RunInterval(due, max(run.last, due), run.job, state, run.count, run)

@@ -1,6 +1,6 @@
 """Stores what hosts report about external runs, which are runs of a job that something outside the cluster starts.
 
-A host names its run by an `id` of its own. The cluster gives the run a `group`, a number close to its start time. A
+A host names its run by an `id` of its own. The cluster gives the run a `run_id`, a number close to its start time. A
 fire counts as missed if no run is reported for it."""
 
 import logging
@@ -10,9 +10,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_common_cause
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk, Reason, Trigger
 from dkronpy.core.model.runs.external_run_spec import ExternalRunSpec
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.results.executions import MAX_ERROR_CHARS, with_result
@@ -33,7 +32,7 @@ from dkronpy.storage.store.contract import Put, Store
 log = logging.getLogger(__name__)
 
 
-MAX_GROUP_OFFSET_NS: Final = SECOND // 20
+MAX_RUN_ID_OFFSET_NS: Final = SECOND // 20
 """A run's group is up to this much later than its start, to keep it apart from a fire and from runs on other hosts."""
 START_TOLERANCE_NS: Final = HOUR
 """A run in the history matches a report if their start times are this close. The host's clock may have been set."""
@@ -71,10 +70,10 @@ class ExternalRunWriter(Writer):
                 if not existing.value.host:
                     job = self.require_external_job(name)
                     new = replace(new, missed=await self._find_missed_fire(job, new.local or new.started or now))
-            key = (name, new.group, 1, new.host)
+            key = ExecutionKey(name, new.run_id, 1, new.host)
             report_key = self._keys.host_report(name, id)
             # Output that arrived before the first report was stored under a preliminary key without a host name.
-            preliminary_key = None if existing is None or existing.value.host else (name, new.group, 1, "")
+            preliminary_key = None if existing is None or existing.value.host else ExecutionKey(name, new.run_id, 1, "")
             if preliminary_key is not None:
                 await self._copy_output(preliminary_key, key)
             if new.failed and (existing is None or existing.value.finished is None):
@@ -101,16 +100,16 @@ class ExternalRunWriter(Writer):
                 stored = await self._find_in_history(name, id)
                 if stored is None:
                     now = self._now()
-                    report = HostReport(self._allocate_group(job, id, now), max(now, job.created))
+                    report = HostReport(self._allocate_run_id(job, id, now), max(now, job.created))
                     await self._commit_report(self._keys.host_report(name, id), None, report)
                     continue
                 key = stored.key
             else:
-                key = (name, existing.value.group, 1, existing.value.host)
+                key = ExecutionKey(name, existing.value.run_id, 1, existing.value.host)
             await self._history.write_output(OutputChunk(*key, offset, data))
             self._feed.notify(key)
             # If the host is known by now, the output has to be stored under its name.
-            if key[3] or await self._confirm_unchanged(self._keys.host_report(name, id), existing):
+            if key.node or await self._confirm_unchanged(self._keys.host_report(name, id), existing):
                 return key
 
     async def _commit_report(self, key: str, old: Versioned[HostReport] | None, new: HostReport) -> bool:
@@ -120,7 +119,7 @@ class ExternalRunWriter(Writer):
         """Return the end of a run's output, which may show why it failed, or nothing if the end has not arrived."""
         if not report.output_size:
             return b""
-        key = (name, report.group, 1, report.host)
+        key = ExecutionKey(name, report.run_id, 1, report.host)
         try:
             output = (await self._history.read_tails([key], tail=EXAMINED_TAIL_BYTES)).get(key)
         except HistoryError as error:
@@ -145,15 +144,17 @@ class ExternalRunWriter(Writer):
         started = report.started or report.finished or report.at
         missed = await self._find_missed_fire(job, report.local or started)
         at = max(report.at, job.created)  # the clock of the server that wrote the job may be ahead
-        return replace(report, group=self._allocate_group(job, id, started), at=at, missed=missed)
+        return replace(report, run_id=self._allocate_run_id(job, id, started), at=at, missed=missed)
 
-    def _allocate_group(self, job: Job, id: str, started: TimeNs) -> int:
-        return self._free_group(job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % MAX_GROUP_OFFSET_NS)
+    def _allocate_run_id(self, job: Job, id: str, started: TimeNs) -> int:
+        return self._free_run_id(
+            job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % MAX_RUN_ID_OFFSET_NS
+        )
 
     async def _find_in_history(self, name: str, id: str, started: TimeNs | None = None) -> Execution | None:
         """Return the execution of the run `id`. With `started`, the run must have started near that time."""
         for execution in await self._history.find_by_external_id(id):
-            if execution.job == name and (started is None or abs(execution.group - started) <= START_TOLERANCE_NS):
+            if execution.job == name and (started is None or abs(execution.run_id - started) <= START_TOLERANCE_NS):
                 return execution
         return None
 
@@ -183,7 +184,7 @@ class ExternalRunWriter(Writer):
         newest = next((e for e in page.executions if e.trigger is Trigger.SCHEDULE), None)
         if newest is None or newest.state is not ExecutionState.MISSED or newest.reason != Reason.NO_REPORT:
             return 0
-        return newest.group if newest.count == 1 else 0  # a merged record stands for several fires
+        return newest.run_id if newest.count == 1 else 0  # a merged record stands for several fires
 
     async def _copy_output(self, old: ExecutionKey, new: ExecutionKey) -> None:
         """Copy output that arrived before the name of the host."""
@@ -204,7 +205,7 @@ def _build_report(spec: ExternalRunSpec, now: TimeNs, by: str) -> HostReport:
     started = None if spec.started_at is None else max(spec.started_at - clock_skew, 0)
     end = None if spec.finished_at is None else max(spec.finished_at - clock_skew, started or 0)
     return HostReport(
-        group=0,
+        run_id=0,
         at=now,
         host=spec.host,
         started=started,

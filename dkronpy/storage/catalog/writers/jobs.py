@@ -59,11 +59,11 @@ _schedule_fields = attrgetter("schedule", "schedules", "timezone")
 
 @dataclass(frozen=True, slots=True)
 class JobWriteResult:
-    """The outcome of a write: the job as it is now, whether it is new, and in `group` the id of the requested run."""
+    """The outcome of a write: the job as it is now, whether it is new, and in `run_id` the id of the requested run."""
 
     job: Versioned[Job]
     created: bool
-    group: int | None = None
+    run_id: int | None = None
 
 
 class JobRecordWriter(Writer):
@@ -214,27 +214,27 @@ class JobRecordWriter(Writer):
                 key, record = deleted
                 guards.append(guard_unchanged(key, record))
                 operations.append(Put(key, encode(msgspec.structs.replace(record.value, undeleted=job.created))))
-            group = None
+            run_id = None
             if run:
                 check_startable(job)
-                group = self._free_group(name, now)
-                guards.append(Guard(keys.trigger(name, group), 0))
+                run_id = self._free_run_id(name, now)
+                guards.append(Guard(keys.trigger(name, run_id), 0))
                 trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since, traceparent=traceparent)
-                operations.append(Put(keys.trigger(name, group), encode(trigger)))
-                operations.append(self._audit(by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group)))
+                operations.append(Put(keys.trigger(name, run_id), encode(trigger)))
+                operations.append(self._audit(by, AuditAction.RAN, ObjectKind.RUN, name, run=str(run_id)))
             if not operations:
                 assert current is not None, "a new job always has operations"
                 if await self._confirm_unchanged(keys.job(name), current):
                     return JobWriteResult(current, created=False)
                 continue
-            idempotent_request = IdempotentRequest(name, str(group or ""), created=old is None)
+            idempotent_request = IdempotentRequest(name, str(run_id or ""), created=old is None)
             revision = await self._commit(guards, operations, idempotent_request)
             if revision is None:
                 continue
             if changed:
                 current = Versioned(job, revision)
             assert current is not None, "an unchanged job was stored before"
-            return JobWriteResult(current, old is None, group)
+            return JobWriteResult(current, old is None, run_id)
 
     def _may_have_old_edits(self, name: str, now: TimeNs) -> bool:
         """Return whether a deleted job with this name may have left edits in the store."""

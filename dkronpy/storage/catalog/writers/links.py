@@ -145,15 +145,15 @@ class LinkWriter(Writer):
             name = self.find_job(job, token)
             key = self._keys.link(name, id)
             used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
-            group = await self._requests.trigger(
+            run_id = await self._requests.trigger(
                 name,
                 functools.partial(_build_trigger, id, link, traceparent),
                 guards=[guard_unchanged(key, stored)],
                 extra_operations=[Put(key, encode(used))],
                 source=f"made by {link.creator}" + (f", taken over by {link.by}" if link.by != link.creator else ""),
             )
-            if group is not None:
-                return group
+            if run_id is not None:
+                return run_id
 
     def find_job(self, job: str, token: str) -> str:
         """Return the present name of a link's job. Its URL and signature keep the name `job` through renames."""

@@ -1,5 +1,5 @@
 """Writes requests to the leader: to run a job (a trigger), to end an execution, or to delete a job's history. They stay
-in the store until the leader has carried them out. `group` is the id of a run."""
+in the store until the leader has carried them out. `run_id` is the id of a run."""
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 
@@ -7,9 +7,8 @@ import msgspec
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.messages import ExecutionKey
 from dkronpy.core.model.records import ClearHistoryRecord, IdempotentRequest, KillRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, Trigger, execution_id
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, Trigger, execution_id
 from dkronpy.core.planner.results.imported_runs import split_import_requests
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, TimeNs
@@ -19,7 +18,7 @@ from dkronpy.storage.catalog.writing import Writer, check_startable, guard_uncha
 from dkronpy.storage.store.contract import Guard, Operation, Put
 from dkronpy.util.plain_text import join_names
 
-MAX_GROUP_OFFSET_NS = MILLISECOND
+MAX_RUN_ID_OFFSET_NS = MILLISECOND
 """A trigger for a later time gets a group up to this much after that time. This keeps it apart from a scheduled fire at
 the same time and from cancelled triggers. If the group is taken, the search goes on in strides of this length, because
 a million triggers for the same time would fill the whole range."""
@@ -46,14 +45,18 @@ class LeaderRequestWriter(Writer):
             now = self._now()
             record = _date_after_job(make(job.value, now), job.value)
             if record.is_planned:
-                group = self._free_group(name, record.at + 1 + now % MAX_GROUP_OFFSET_NS, MAX_GROUP_OFFSET_NS)
+                run_id = self._free_run_id(name, record.at + 1 + now % MAX_RUN_ID_OFFSET_NS, MAX_RUN_ID_OFFSET_NS)
             else:
-                group = self._free_group(name, now)
-            key = self._keys.trigger(name, group)
+                run_id = self._free_run_id(name, now)
+            key = self._keys.trigger(name, run_id)
             all_guards = [guard_unchanged(self._keys.job(name), job), Guard(key, 0), *guards]
-            operations = [Put(key, encode(record)), *extra_operations, self._audit_trigger(name, group, record, source)]
-            if await self._commit(all_guards, operations, IdempotentRequest(name, str(group))) is not None:
-                return group
+            operations = [
+                Put(key, encode(record)),
+                *extra_operations,
+                self._audit_trigger(name, run_id, record, source),
+            ]
+            if await self._commit(all_guards, operations, IdempotentRequest(name, str(run_id))) is not None:
+                return run_id
             if guards:
                 return None
 
@@ -68,24 +71,24 @@ class LeaderRequestWriter(Writer):
         source = f"rerun of {record.rerun_of}" + (f" on {join_names(record.nodes)}" if record.nodes else "")
         return await self.trigger(name, lambda *_: record, guards=[guard], extra_operations=[marker], source=source)
 
-    def _audit_trigger(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
+    def _audit_trigger(self, name: str, run_id: int, record: TriggerRecord, source: str) -> Put:
         planned = f"for {format_rfc3339(record.at)}" if record.is_planned else ""
         detail = ": ".join(filter(None, (source, planned, record.description)))
         if record.kind is Trigger.LINK:
-            return self._audit(record.by, AuditAction.USED, ObjectKind.LINK, name, run=str(group), detail=detail)
-        return self._audit(record.by, AuditAction.RAN, ObjectKind.RUN, name, run=str(group), detail=detail)
+            return self._audit(record.by, AuditAction.USED, ObjectKind.LINK, name, run=str(run_id), detail=detail)
+        return self._audit(record.by, AuditAction.RAN, ObjectKind.RUN, name, run=str(run_id), detail=detail)
 
-    async def wait_for_run(self, name: str, group: int) -> None:
+    async def wait_for_run(self, name: str, run_id: int) -> None:
         """Return once the mirror shows this run as a trigger or in flight. If the store has neither, return once it
         shows the leader's newest commit, and with it whatever the run has triggered."""
-        for key in (self._keys.trigger(name, group), self._keys.run(name, group), self._keys.cursor()):
+        for key in (self._keys.trigger(name, run_id), self._keys.run(name, run_id), self._keys.cursor()):
             if await self._catch_up(key) is not None:
                 return
 
-    async def cancel(self, name: str, group: int, *, by: str) -> None:
+    async def cancel(self, name: str, run_id: int, *, by: str) -> None:
         """Request the cancellation of a trigger whose run has not started yet."""
         # Attempt 0 without a node stands for the trigger, which has no execution yet.
-        await self.kill((name, group, 0, ""), by=by)
+        await self.kill(ExecutionKey(name, run_id, 0, ""), by=by)
 
     async def count_imported(self, name: str, executions: Iterable[Execution]) -> None:
         """Have the leader count imported runs in the job's statistics, and wait for that. Raises JobNotFoundError."""
@@ -102,16 +105,16 @@ class LeaderRequestWriter(Writer):
 
     async def kill(self, execution: ExecutionKey, *, by: str) -> None:
         """Request the end of an execution in flight. A repetition is sent again, in the name of the first."""
-        name, group, attempt, node = execution
+        name, run_id, attempt, node = execution
         while True:  # `_update` can't do this, because the key changes if a rename comes in between.
             name = find_new_name(self._mirror, name) or name
-            execution = (name, group, attempt, node)
+            execution = ExecutionKey(name, run_id, attempt, node)
             old = self._mirror.kills.get(execution)
             key = self._keys.kill.key(execution)
             record = KillRecord(self._now(), old.value.by if old else by)
             if old is not None and old.value == record:
                 return
-            audit = self._audit(by, AuditAction.ENDED, ObjectKind.RUN, name, run=execution_id(group, attempt, node))
+            audit = self._audit(by, AuditAction.ENDED, ObjectKind.RUN, name, run=execution_id(run_id, attempt, node))
             # A rename only moves the requests that were stored before it.
             guards = [guard_unchanged(self._keys.job(name), self._mirror.jobs.get(name)), guard_unchanged(key, old)]
             if await self._commit(guards, [Put(key, encode(record)), audit]) is not None:

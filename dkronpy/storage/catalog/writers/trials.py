@@ -16,16 +16,16 @@ from dkronpy.storage.store.contract import Guard, Put
 class TrialWriter(Writer):
     async def start(self, job: Job, trigger: TriggerRecord, audited: FieldValues) -> tuple[str, int]:
         """Request a trial, and return its name and group. The audit log keeps the `audited` values of the job."""
-        group = trigger.at
-        state = JobState(purge=group, kept=True, trial=encode(job).decode())
+        run_id = trigger.at
+        state = JobState(purge=run_id, kept=True, trial=encode(job).decode())
         while True:
             name = trial_name(job.name, secrets.token_hex(4))
             detail = f"tried without saving, as {name}"
             operations = [
                 Put(self._keys.state(name), encode(state)),
-                Put(self._keys.trigger(name, group), encode(trigger)),
+                Put(self._keys.trigger(name, run_id), encode(trigger)),
                 self._audit(trigger.by, AuditAction.RAN, ObjectKind.RUN, job.name, detail=detail, new=audited),
             ]
             guards = [Guard(self._keys.state(name), 0)]
-            if await self._commit(guards, operations, IdempotentRequest(name, str(group))) is not None:
-                return name, group
+            if await self._commit(guards, operations, IdempotentRequest(name, str(run_id))) is not None:
+                return name, run_id

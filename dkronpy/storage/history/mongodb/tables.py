@@ -14,14 +14,13 @@ from pymongo import ReplaceOne, UpdateOne
 from pymongo.asynchronous.database import AsyncDatabase
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
 from dkronpy.storage.history.mongodb.schema import EXTERNAL_ID_FIELD, MongoAuditLog
-from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, precedence
+from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, precedence, run_id_bounds
 from dkronpy.storage.history.tables import (
     MEASURED_ROWS,
     MIN_DROPPED_PIECE_BYTES,
@@ -146,17 +145,17 @@ class MongoTables(Tables):
             return await self._execution.count_documents(conditions)
         return 0
 
-    async def neighbours(self, job: str, group: int) -> list[Execution]:
+    async def neighbours(self, job: str, run_id: int) -> list[Execution]:
         newest_first = _QUERY_SORT[:3]
         oldest_first = [(name, -direction) for name, direction in newest_first]
         return [
-            *await self._find_executions({"job": job, "grp": {"$lt": group}}, newest_first, 1),
-            *await self._find_executions({"job": job, "grp": group}, None, 1),
-            *await self._find_executions({"job": job, "grp": {"$gt": group}}, oldest_first, 1),
+            *await self._find_executions({"job": job, "grp": {"$lt": run_id}}, newest_first, 1),
+            *await self._find_executions({"job": job, "grp": run_id}, None, 1),
+            *await self._find_executions({"job": job, "grp": {"$gt": run_id}}, oldest_first, 1),
         ]
 
-    async def previous(self, job: str, state: ExecutionState, group: int) -> Execution | None:
-        conditions = {"job": job, "state": state.value, "grp": {"$lt": group}}
+    async def previous(self, job: str, state: ExecutionState, run_id: int) -> Execution | None:
+        conditions = {"job": job, "state": state.value, "grp": {"$lt": run_id}}
         return next(iter(await self._find_executions(conditions, [("grp", -1)], 1)), None)
 
     # ---- output
@@ -237,7 +236,7 @@ class MongoTables(Tables):
         return {each["_id"]: each["size"] for each in await self._sum_pieces({"$gte": f"{after}\1"}, job)}
 
     async def oldest_outputs(self, job: str, since: int) -> list[tuple[ExecutionKey, int]]:
-        # The groups of all times since 2001 have the same number of digits, so their texts sort by time.
+        # The run ids of all times since 2001 have the same number of digits, so their texts sort by time.
         runs = {"$gte": f"{job}\0{since}", "$lt": f"{job}\1"}
         documents = await self._sum_pieces(runs, "$run", {"$limit": MEASURED_ROWS})
         return [(_key_from_id(each["_id"]), each["size"]) for each in documents]
@@ -263,8 +262,8 @@ class MongoTables(Tables):
         documents = await self._job.find({"_id": {"$in": list(jobs)}}, ["folded"]).to_list()
         return {document["_id"]: document["folded"] for document in documents}
 
-    async def set_merge_limit(self, job: str, group: int) -> None:
-        await self._job.replace_one({"_id": job}, {"_id": job, "folded": group}, upsert=True)
+    async def set_merge_limit(self, job: str, run_id: int) -> None:
+        await self._job.replace_one({"_id": job}, {"_id": job, "folded": run_id}, upsert=True)
 
     async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
         for job in jobs:
@@ -293,12 +292,12 @@ class MongoTables(Tables):
         document = await self._execution.find_one({"job": {"$gt": after}}, ["job"], sort=[("job", 1)])
         return document["job"] if document else None
 
-    async def nth_group(self, job: str, states: States, number: int) -> int | None:
-        groups: set[int] = set()
+    async def nth_run_id(self, job: str, states: States, number: int) -> int | None:
+        run_ids: set[int] = set()
         async with self._execution.find({"job": job, "state": _any_of(states)}, ["grp"]).sort([("grp", -1)]) as cursor:
             async for document in cursor:
-                groups.add(document["grp"])
-                if len(groups) > number:
+                run_ids.add(document["grp"])
+                if len(run_ids) > number:
                     return document["grp"]
         return None
 
@@ -314,14 +313,17 @@ class MongoTables(Tables):
     async def _find_keys(self, conditions: Document, order: str, limit: int) -> list[ExecutionKey]:
         cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).sort(order).limit(limit)
         documents = await cursor.to_list()
-        return [(document["job"], document["grp"], document["attempt"], document["node"]) for document in documents]
+        return [
+            ExecutionKey(document["job"], document["grp"], document["attempt"], document["node"])
+            for document in documents
+        ]
 
     async def first_end(self, job: str, states: States) -> TimeNs | None:
         conditions: Document = {"job": job, "state": _any_of(states), "ended": {"$ne": None}}
         document = await self._execution.find_one(conditions, ["ended"], sort=[("ended", 1)])
         return document["ended"] if document else None
 
-    async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
+    async def newest_run_over_size(self, job: str, size: int, limit: int) -> int | None:
         total = 0
         newest = None
         conditions = {"job": job, "$or": [{"size": {"$gt": 0}}, {"files": {"$gt": 0}}]}
@@ -333,7 +335,7 @@ class MongoTables(Tables):
                     return document["grp"]
         return None
 
-    async def unmerged_groups(self, job: str, above: int) -> list[int]:
+    async def unmerged_run_ids(self, job: str, above: int) -> list[int]:
         conditions = {"job": job, "state": _any_of(NOT_RUN_STATES), "grp": {"$gt": above}}
         return sorted({document["grp"] for document in await self._execution.find(conditions, ["grp"]).to_list()})
 
@@ -347,7 +349,7 @@ def execution_document(execution: Execution) -> Document:
     document: Document = {
         "_id": _id(execution.key),
         "job": execution.job,
-        "grp": execution.group,
+        "grp": execution.run_id,
         "attempt": execution.attempt,
         "node": execution.node,
         "state": execution.state.value,
@@ -364,12 +366,12 @@ def execution_document(execution: Execution) -> Document:
 
 
 def _id(key: ExecutionKey) -> str:
-    return f"{key[0]}\0{key[1]}\0{key[2]}\0{key[3]}"
+    return f"{key.job}\0{key.run_id}\0{key.attempt}\0{key.node}"
 
 
 def _key_from_id(id: str) -> ExecutionKey:
-    job, group, attempt, node = id.split("\0", 3)
-    return job, int(group), int(attempt), node
+    job, run_id, attempt, node = id.split("\0", 3)
+    return ExecutionKey(job, int(run_id), int(attempt), node)
 
 
 def _piece_id(key: ExecutionKey, start: int) -> str:
@@ -394,7 +396,7 @@ def _page_filters(query: ExecutionQuery, after: PagePosition | None) -> Iterator
 
     Where an index has the state before the columns of the order, the conditions name the states. MongoDB then merges
     their ranges without sorting."""
-    since, until = group_bounds(query)
+    since, until = run_id_bounds(query)
     base: Document = {}
     if query.states is not None or query.job is None or query.node is not None:
         base["state"] = _any_of(ExecutionState if query.states is None else query.states)
@@ -402,14 +404,14 @@ def _page_filters(query: ExecutionQuery, after: PagePosition | None) -> Iterator
     if query.jobs is not None:
         job["$in"] = list(query.jobs)
     base |= {name: value for name, value in (("job", job), ("node", query.node)) if value not in (None, {})}
-    if after is not None and since <= after.group <= until:
-        same = {"grp": after.group, "attempt": after.attempt}
+    if after is not None and since <= after.run_id <= until:
+        same = {"grp": after.run_id, "attempt": after.attempt}
         if query.job is None and query.node in (None, after.node):
             yield base | same | {"node": after.node, "job": job | {"$gt": after.job}}
         if query.node is None:
             yield base | same | {"node": {"$gt": after.node}}
-        yield base | {"grp": after.group, "attempt": {"$lt": after.attempt}}
+        yield base | {"grp": after.run_id, "attempt": {"$lt": after.attempt}}
     if after is not None:
-        until = min(until, after.group - 1)
+        until = min(until, after.run_id - 1)
     if since <= until:
         yield base | {"grp": {"$gte": since, "$lte": until}}

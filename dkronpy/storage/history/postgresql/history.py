@@ -12,8 +12,7 @@ from urllib.parse import parse_qsl, urlencode
 import asyncpg
 from asyncpg import Connection
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.storage.history.contract import History, HistoryError, HistoryFullError, OutputLimit, keep_whole_output
 from dkronpy.storage.history.options import HistoryOptions, PasswordSource, use_url_password
 from dkronpy.storage.history.postgresql.schema import find_missing_changes
@@ -104,7 +103,7 @@ class PostgresTables(IndexedTables):
     async def _insert(self, table: str, columns: Columns, rows: Rows, condition: str) -> set[ExecutionKey]:
         """Insert the rows that `condition` allows, and return their keys."""
         clauses = f"{condition} RETURNING {', '.join(tables.KEY_COLUMNS)}"
-        return set(map(tuple, await self._postgres.insert_returning(table, columns, rows, clauses)))
+        return {ExecutionKey(*row) for row in await self._postgres.insert_returning(table, columns, rows, clauses)}
 
 
 # ---- Connections to a PostgreSQL server, or to a pooler such as PgBouncer in front of it.

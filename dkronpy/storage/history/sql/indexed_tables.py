@@ -90,15 +90,15 @@ class IndexedTables(SqlTables):
             await self._build_blocks(newest, MAX_INT64, runs)
         return IndexProgress(checked_until=await self._merge_sparse_blocks(progress.checked_until)), more
 
-    async def invalidate_blocks(self, groups: Collection[int]) -> None:
+    async def invalidate_blocks(self, run_ids: Collection[int]) -> None:
         """Invalidate the blocks that contain these run ids."""
         newest = await self._find_block("max(upto)", "upto > :position", MIN_INT64)
-        late = {group for group in groups if group <= newest}
-        for group in late:
+        late = {run_id for run_id in run_ids if run_id <= newest}
+        for run_id in late:
             await self._sql.fetch(
                 "UPDATE output_words SET data = NULL WHERE data IS NOT NULL "
                 "AND upto = (SELECT min(upto) FROM output_words WHERE upto >= :grp)",
-                grp=group,
+                grp=run_id,
             )
 
     async def _merge_sparse_blocks(self, position: int) -> int:
@@ -139,7 +139,7 @@ class IndexedTables(SqlTables):
         if len(runs) == RUNS_PER_TRANSACTION:
             # The limit may have cut off rows with the last id. Leave that id out, or if it is the only id, read on.
             last = runs[-1][0]
-            upto = max((group for group, _ in runs if group < last), default=last)
+            upto = max((run_id for run_id, _ in runs if run_id < last), default=last)
             if upto == last:
                 runs = await self._oldest_runs(above, last, MAX_INT64)
             else:
@@ -150,8 +150,8 @@ class IndexedTables(SqlTables):
         # Most outputs are one small piece. Others may be long, or in pieces that have to be joined.
         small = f"CASE WHEN start = 0 AND length(data) <= {_MAX_AVERAGE_PIECE_BYTES} THEN data END"
         texts: list[list[bytes | None]] = [[] for _ in blocks]
-        for group, text in await self._select_pieces(f"output.grp, {small}", jobs, above, upto):
-            texts[bisect_left(blocks, group)].append(text)
+        for run_id, text in await self._select_pieces(f"output.grp, {small}", jobs, above, upto):
+            texts[bisect_left(blocks, run_id)].append(text)
         block_rows: list[tuple[int, bytes]] = []
         for lower, end, block_texts in zip([above, *blocks], blocks, texts, strict=False):
             whole = [text for text in block_texts if text is not None]

@@ -12,7 +12,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import AuditAction, AuditEvent
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.storage.history.contract import AuditEventWithId, AuditLog, AuditQuery, ExecutionQuery, PagePosition
-from dkronpy.storage.history.rules import ENDED_STATES, group_bounds, split_by_job
+from dkronpy.storage.history.rules import ENDED_STATES, run_id_bounds, split_by_job
 from dkronpy.storage.history.text import ESCAPE, Needle, remove_colours
 
 # ---- A connection to an SQL database, and the differences in its dialect.
@@ -179,9 +179,9 @@ def page_statements(
     The order mixes directions, so the rows after a position are not one range of an index. They are a sequence of
     ranges that share fewer and fewer leading columns with the position, and each gets its own statement.
     """
-    since, until = group_bounds(query)
-    if after is not None and since <= after.group <= until:
-        same = {"grp": after.group, "attempt": after.attempt}
+    since, until = run_id_bounds(query)
+    if after is not None and since <= after.run_id <= until:
+        same = {"grp": after.run_id, "attempt": after.attempt}
         node = {"after_node": after.node}
         if query.job is None:
             later_job = "grp = :grp AND attempt = :attempt AND node = :after_node AND job > :after_job"
@@ -191,7 +191,7 @@ def page_statements(
             yield _range_statement(sql, query, columns, later_node, same | node)
         yield _range_statement(sql, query, columns, "grp = :grp AND attempt < :attempt", same)
     if after is not None:
-        until = min(until, after.group - 1)
+        until = min(until, after.run_id - 1)
     if since <= until:
         yield _range_statement(sql, query, columns, "grp BETWEEN :since AND :until", {"since": since, "until": until})
 
@@ -201,10 +201,10 @@ def count_statement(sql: SqlConnection, query: ExecutionQuery) -> Statement:
     conditions, parameters = _name_conditions(sql, query)
     index = sql.hint(_choose_index(split_by_job(query)[0]) or "by_job_state")
     states = query.states
-    ranged = query.group is not None or query.since is not None or query.until is not None
+    ranged = query.run_id is not None or query.since is not None or query.until is not None
     if ranged:
         conditions.append("grp BETWEEN :since AND :until")
-        parameters["since"], parameters["until"] = group_bounds(query)
+        parameters["since"], parameters["until"] = run_id_bounds(query)
     if states is None and (ranged or query.jobs is not None):
         states = frozenset(ExecutionState)  # in the index, the state comes before the group
     if states is not None:
@@ -302,7 +302,7 @@ def word_parts(text: bytes) -> list[bytes]:
 
 
 def possible_spans(blocks: Sequence[tuple[int, bool]], above: int, until: int) -> list[Span]:
-    """Return the spans of groups in (above, until] whose runs may match a search, newest first. Each of `blocks` is
+    """Return the spans of run ids in (above, until] whose runs may match a search, newest first. Each of `blocks` is
     (its last group, whether its runs may match), newest first. Groups newer than all blocks may always match."""
     spans: list[Span] = []
     for (upto, match), (lower, _) in pairwise([(until, True), *blocks, (above, False)]):

@@ -7,13 +7,12 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
-from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, group_bounds, newest_first
+from dkronpy.storage.history.rules import ENDED_STATES, NOT_RUN_STATES, end_time, newest_first, run_id_bounds
 from dkronpy.storage.history.sql import statements
 from dkronpy.storage.history.sql.statements import POSITION_SQL, Columns, Parameters, Rows, column_text, in_states
 from dkronpy.storage.history.tables import (
@@ -41,7 +40,7 @@ _IS_KEY_SQL: Final = " AND ".join(f"{column} = :{column}" for column in KEY_COLU
 _MAX_SCANNED_EXECUTIONS: Final = 2000
 """The number of executions whose output one call of a text search scans."""
 _MAX_SCANNED_SPANS: Final = 100
-"""The number of ranges of groups that one call of a text search scans."""
+"""The number of ranges of run ids that one call of a text search scans."""
 _MAX_SEARCHED_PIECE_BYTES: Final = 32_768
 """The database itself searches pieces up to this size, which is fast even for a full scan."""
 
@@ -156,17 +155,17 @@ class SqlTables(Tables):
         candidates: list[Execution] = []
         if _matches_nothing(query):
             return candidates, None
-        since, until = group_bounds(query)
+        since, until = run_id_bounds(query)
         spans = [(since, until)]
         rest = None
         if after is not None:  # most searches end among the first executions, without the index
-            until = min(until, after.group)
+            until = min(until, after.run_id)
             spans, rest = await self.candidate_spans(text, since, until)
         remaining = _MAX_SCANNED_EXECUTIONS
         for number, (first, last) in enumerate(spans):
             if number == _MAX_SCANNED_SPANS:
                 return candidates, await self._position_before_next(query, last)
-            part = msgspec.structs.replace(query, group=None, since=first, until=last)
+            part = msgspec.structs.replace(query, run_id=None, since=first, until=last)
             for page, parameters in statements.page_statements(self._sql, part, after, POSITION_SQL):
                 more, count, position = await self._scan_page(page, parameters, text, remaining)
                 candidates += more
@@ -178,12 +177,12 @@ class SqlTables(Tables):
     async def _position_before_next(self, query: ExecutionQuery, until: int) -> PagePosition | None:
         """Return the position just before the next matching execution in a group <= `until`, or None if there is none.
         A cursor with `until` itself would reveal when a job outside the query has run."""
-        page = await self.read_page(query, _position_after_group(until + 1), 1)
-        return _position_after_group(page[0].group + 1) if page else None
+        page = await self.read_page(query, _position_after_run(until + 1), 1)
+        return _position_after_run(page[0].run_id + 1) if page else None
 
     async def candidate_spans(self, text: Needle, since: int, until: int) -> tuple[list[statements.Span], int | None]:
-        """Return the spans of groups in [since, until] whose output may contain `text`, newest first. If only a part of
-        the range was examined, also return the group at which to continue downwards."""
+        """Return the spans of run ids in [since, until] whose output may contain `text`, newest first. If only a part
+        of the range was examined, also return the group at which to continue downwards."""
         return [(since, until)], None
 
     async def _scan_page(
@@ -211,9 +210,9 @@ class SqlTables(Tables):
             carriage=b"\r",
         )
         candidates = sorted((_decode(row[5]) for row in rows if not row[0]), key=newest_first)
-        for count, group, attempt, node, job, _ in rows:
+        for count, run_id, attempt, node, job, _ in rows:
             if count:
-                return candidates, count, PagePosition(group, attempt, column_text(node), column_text(job))
+                return candidates, count, PagePosition(run_id, attempt, column_text(node), column_text(job))
         return candidates, 0, None
 
     async def count(self, query: ExecutionQuery) -> int:
@@ -222,7 +221,7 @@ class SqlTables(Tables):
         statement, parameters = statements.count_statement(self._sql, query)
         return (await self._sql.fetch(statement, **parameters))[0][0]
 
-    async def neighbours(self, job: str, group: int) -> list[Execution]:
+    async def neighbours(self, job: str, run_id: int) -> list[Execution]:
         neighbours: list[Execution] = []
         for condition in (
             "< :grp ORDER BY grp DESC, attempt DESC, node LIMIT 1",
@@ -230,12 +229,12 @@ class SqlTables(Tables):
             "> :grp ORDER BY grp, attempt, node DESC LIMIT 1",
         ):
             statement = f"SELECT record FROM execution WHERE job = :job AND grp {condition}"
-            neighbours += [_decode(row[0]) for row in await self._sql.fetch(statement, job=job, grp=group)]
+            neighbours += [_decode(row[0]) for row in await self._sql.fetch(statement, job=job, grp=run_id)]
         return neighbours
 
-    async def previous(self, job: str, state: ExecutionState, group: int) -> Execution | None:
+    async def previous(self, job: str, state: ExecutionState, run_id: int) -> Execution | None:
         select = f"SELECT record FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND state = '{state}'"
-        rows = await self._sql.fetch(f"{select} AND grp < :grp ORDER BY grp DESC LIMIT 1", job=job, grp=group)
+        rows = await self._sql.fetch(f"{select} AND grp < :grp ORDER BY grp DESC LIMIT 1", job=job, grp=run_id)
         return _decode(rows[0][0]) if rows else None
 
     # ---- output
@@ -313,8 +312,8 @@ class SqlTables(Tables):
         rows = await self._look_up("job.job, folded", "job", {"job": str}, [(job,) for job in jobs])
         return {column_text(job): folded for job, folded in rows}
 
-    async def set_merge_limit(self, job: str, group: int) -> None:
-        await self._sql.upsert("job", _JOB_COLUMNS, ("job",), [(job, group)])
+    async def set_merge_limit(self, job: str, run_id: int) -> None:
+        await self._sql.upsert("job", _JOB_COLUMNS, ("job",), [(job, run_id)])
 
     async def drop_merge_limits(self, jobs: Iterable[str]) -> None:
         statement = "DELETE FROM job WHERE job = :job AND NOT EXISTS (SELECT 1 FROM execution WHERE job = :job)"
@@ -342,7 +341,7 @@ class SqlTables(Tables):
         rows = await self._sql.fetch("SELECT job FROM execution WHERE job > :after ORDER BY job LIMIT 1", after=after)
         return column_text(rows[0][0]) if rows else None
 
-    async def nth_group(self, job: str, states: States, number: int) -> int | None:
+    async def nth_run_id(self, job: str, states: States, number: int) -> int | None:
         if ExecutionState.SUCCESS in states:
             where = f"job = :job AND {in_states(states)}"
             select = f"SELECT DISTINCT grp FROM execution{self._sql.hint(None)} WHERE {where}"
@@ -359,7 +358,7 @@ class SqlTables(Tables):
         else:
             statement = self._keys_by_state_sql("by_job_state", states, oldest)
         rows = await self._sql.fetch(statement, job=job, until=until, limit=limit)
-        return sorted(map(_key_from_row, rows), key=lambda key: key[1])[:limit]
+        return sorted(map(_key_from_row, rows), key=lambda key: key.run_id)[:limit]
 
     async def keys_ended_before(self, job: str, states: States, before: TimeNs, limit: int) -> list[ExecutionKey]:
         statement = self._keys_by_state_sql("by_age", states, "ended < :before ORDER BY ended LIMIT :limit")
@@ -379,7 +378,7 @@ class SqlTables(Tables):
         rows = await self._sql.fetch(statement, job=job)
         return min((row[0] for row in rows if row[0] is not None), default=None)
 
-    async def newest_group_over_size(self, job: str, size: int, limit: int) -> int | None:
+    async def newest_run_over_size(self, job: str, size: int, limit: int) -> int | None:
         statement = (
             "SELECT max(grp) FROM (SELECT grp, total, max(grp) OVER () AS newest FROM "
             "(SELECT grp, sum(kept) OVER (ORDER BY grp DESC) AS total FROM "
@@ -389,7 +388,7 @@ class SqlTables(Tables):
         )
         return (await self._sql.fetch(statement, job=job, size=size, most=limit))[0][0]
 
-    async def unmerged_groups(self, job: str, above: int) -> list[int]:
+    async def unmerged_run_ids(self, job: str, above: int) -> list[int]:
         select = f"SELECT grp FROM execution{self._sql.hint('by_job_state')} WHERE job = :job AND grp > :above"
         statement = " UNION ALL ".join(f"{select} AND state = '{state}'" for state in NOT_RUN_STATES)
         return sorted({row[0] for row in await self._sql.fetch(statement, job=job, above=above)})
@@ -411,13 +410,13 @@ def piece_rows(pieces: Iterable[tuple[ExecutionKey, int, bytes]]) -> list[tuple[
     return [(*key, start, data) for key, start, data in pieces]
 
 
-def _position_after_group(group: int) -> PagePosition:
-    """Return the position after all executions in `group`."""
-    return PagePosition(group, -1, "", "")
+def _position_after_run(run_id: int) -> PagePosition:
+    """Return the position after all executions in `run_id`."""
+    return PagePosition(run_id, -1, "", "")
 
 
 def _key_from_row(row: Sequence[Any]) -> ExecutionKey:
-    return column_text(row[0]), row[1], row[2], column_text(row[3])
+    return ExecutionKey(column_text(row[0]), row[1], row[2], column_text(row[3]))
 
 
 def group_by_output(rows: Rows) -> dict[ExecutionKey, list[Piece]]:

@@ -95,7 +95,7 @@ class SqliteTables(IndexedTables):
 
     async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
         await super().put(executions, days)
-        await self.invalidate_blocks({execution.group for execution in executions})
+        await self.invalidate_blocks({execution.run_id for execution in executions})
 
 
 # ---- The history of a single server: an SQLite database beside the embedded store.

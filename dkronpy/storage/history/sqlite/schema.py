@@ -89,8 +89,8 @@ APPLICATION_ID = 0x646B7268
 MIGRATIONS = (
     # `record` holds the whole execution; the other columns only help to find it. Each index has the columns that one
     # kind of query filters by, then those that it sorts by, so a page reads only the entries that it returns. `job`
-    # counts each job's groups, those that ran and those that did not. `folded` is its merge limit (see `Tables`):
-    # groups up to it are not counted in `idle`.
+    # counts each job's run ids, those that ran and those that did not. `folded` is its merge limit (see `Tables`):
+    # run ids up to it are not counted in `idle`.
     #
     # In the files of releases up to 0.4.0, `output` is WITHOUT ROWID, where a row beyond 1 kB takes a page of its own
     # and is read whole for each comparison. They also lack the index `unusual`, and can't shrink. `rebuild.py` converts

@@ -8,8 +8,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.output import OutputSegments
@@ -97,14 +96,14 @@ class CommitDraft:
     def delete_output(self, key: ExecutionKey) -> None:
         self._add_operation(Delete(self._keys.output(key)))
 
-    def set_merge_limit(self, job: str, group: int) -> None:
+    def set_merge_limit(self, job: str, run_id: int) -> None:
         """Set the run id up to which the job's skipped and missed runs are merged. The value -1 deletes that limit."""
         key = self._keys.merge_limits_prefix + job
-        if group < 0:
+        if run_id < 0:
             self._add_operation(Delete(key))
         else:
-            self._add_operation(Put(key, b"%d" % group))
-        self.merge_limits[job] = group
+            self._add_operation(Put(key, b"%d" % run_id))
+        self.merge_limits[job] = run_id
 
     def has_room_for(self, other: CommitDraft, max_parts: int) -> bool:
         """Return whether this draft and `other` together fit into one commit."""

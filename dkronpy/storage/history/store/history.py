@@ -1,6 +1,6 @@
 """Keeps the history of executions in the cluster's key-value store, and applies the retention policy there.
 
-A `group` is the id of a run. Old records of skipped or missed fires are merged with their neighbours, up to a group
+A `run_id` is the id of a run. Old records of skipped or missed fires are merged with their neighbours, up to a group
 that is called the job's merge limit."""
 
 import itertools
@@ -12,8 +12,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import (
@@ -46,8 +45,8 @@ from dkronpy.storage.history.store.keys import (
     RetentionSummary,
     decode_output,
     decode_record,
-    encode_group,
     encode_output,
+    encode_run_id,
 )
 from dkronpy.storage.history.store.queries import StoreHistoryReader
 from dkronpy.storage.history.store.writer import StoreHistoryWriter
@@ -98,7 +97,7 @@ async def _prune_job(writer: StoreHistoryWriter, job: str, policy: RetentionPoli
     await writer.change(records.remove(to_delete))
     pruned = len(to_delete)
 
-    unmerged = records.summary().unmerged_groups
+    unmerged = records.summary().unmerged_run_ids
     merging = unmerged[: max(len(unmerged) - policy.count, 0)][: budget - pruned]
     if merging:
         records.merge_limit = merging[-1]
@@ -113,26 +112,26 @@ async def _prune_job(writer: StoreHistoryWriter, job: str, policy: RetentionPoli
 
 
 class _OldestRuns(NamedTuple):
-    """The `groups` at the start of a job's summary, which can be deleted without reading the runs that stay."""
+    """The `run_ids` at the start of a job's summary, which can be deleted without reading the runs that stay."""
 
     job: str
     summary: RetentionSummary
-    groups: frozenset[int]
+    run_ids: frozenset[int]
 
 
 async def _drop_oldest(writer: StoreHistoryWriter, surplus: Sequence[_OldestRuns], budget: int) -> bool:
     """Delete at most `budget` executions of these runs in shared commits. Return whether that has used the budget."""
 
     async def read(runs: _OldestRuns) -> list[Execution]:
-        newest_first = await writer.records_after(runs.job, encode_group(max(runs.groups)))
-        return [one for one in reversed(newest_first) if one.state.may_have_run and one.group in runs.groups]
+        newest_first = await writer.records_after(runs.job, encode_run_id(max(runs.run_ids)))
+        return [one for one in reversed(newest_first) if one.state.may_have_run and one.run_id in runs.run_ids]
 
     records = [record for found in await run_for_each(surplus, read, _MAX_PARALLEL_READS) for record in found]
     await writer.change([(record, None)] for record in records[:budget])
     await writer.flush()
-    unfinished = {(record.job, record.group) for record in records[budget:]}
-    for job, summary, groups in surplus:
-        del summary.run_groups[: sum((job, group) not in unfinished for group in groups)]
+    unfinished = {(record.job, record.run_id) for record in records[budget:]}
+    for job, summary, run_ids in surplus:
+        del summary.started_run_ids[: sum((job, run_id) not in unfinished for run_id in run_ids)]
         writer.summaries[job] = summary
     reached = {record.job for record in records[:budget]}
     for record in reversed(records[budget:]):
@@ -228,9 +227,9 @@ class StoreHistory(History):
                     await self._store.commit(guards, [Put(key, new)])
                     return
 
-    async def get(self, job: str, group: int, attempt: int, node: str) -> Execution | None:
+    async def get(self, job: str, run_id: int, attempt: int, node: str) -> Execution | None:
         with self._direct_access():
-            entry = await self._store.get(self._keys.record((job, group, attempt, node)))
+            entry = await self._store.get(self._keys.record(ExecutionKey(job, run_id, attempt, node)))
             return decode_record(entry.value) if entry else None
 
     async def find_by_external_id(self, external_id: str) -> list[Execution]:
@@ -249,9 +248,9 @@ class StoreHistory(History):
             return await self._reader.count(query)
 
     async def read_output(
-        self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
+        self, job: str, run_id: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
-        key = (job, group, attempt, node)
+        key = ExecutionKey(job, run_id, attempt, node)
         with self._direct_access():
             stored = await self._reader.outputs([key])
         return read_segments(stored[key], offset, limit, self._output_limit)
@@ -261,8 +260,8 @@ class StoreHistory(History):
             stored = await self._reader.outputs(keys)
         return {key: read_segments_tail(segments, tail, self._output_limit) for key, segments in stored.items()}
 
-    async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
-        key = (job, group, attempt, node)
+    async def replace_output(self, job: str, run_id: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
+        key = ExecutionKey(job, run_id, attempt, node)
         await self._enqueue(lambda writer: writer.replace_output(key, text, size))
 
     async def daily_counts(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
@@ -325,9 +324,11 @@ class StoreHistory(History):
             if summary is None or writer.merge_limit(job) >= 0 or summary.needs_records(job_policy, now):
                 budget -= max(await _prune_job(writer, job, job_policy, now, budget - reserved), 1)
             else:
-                groups = summary.run_groups[: len(summary.run_groups) - job_policy.count][: budget - reserved]
-                oldest.append(_OldestRuns(job, summary, frozenset(groups)))
-                reserved += len(groups)
+                run_ids = summary.started_run_ids[: len(summary.started_run_ids) - job_policy.count][
+                    : budget - reserved
+                ]
+                oldest.append(_OldestRuns(job, summary, frozenset(run_ids)))
+                reserved += len(run_ids)
             pruned_jobs += 1
             if budget <= reserved or pruned_jobs == _JOBS_PER_PRUNING:
                 await _drop_oldest(writer, oldest, budget)

@@ -1,6 +1,6 @@
 """Defines the keys of a history that lives in the key-value store, and models one job's records for pruning.
 
-A `group` is the id of a run, and also a time. Old records of skipped or missed fires are merged with their neighbours,
+A `run_id` is the id of a run, and also a time. Old records of skipped or missed fires are merged with their neighbours,
 up to a group that is called the job's merge limit."""
 
 from array import array
@@ -12,8 +12,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history import rules
 from dkronpy.storage.history.contract import RetentionPolicy
@@ -45,30 +44,30 @@ decode_day: Final = msgspec.json.Decoder(DayRecord).decode
 _MAX_ATTEMPT: Final = 10**10 - 1
 
 
-def encode_group(group: int) -> str:
-    """Return the part of a key that stands for `group`: 20 digits, smaller for newer groups, so the newest are listed
-    first. Raises ValueError if `group` is no int64."""
-    if not rules.MIN_INT64 <= group <= rules.MAX_INT64:
-        raise ValueError(f"group {group} is not a time in ns")
-    return f"{rules.MAX_INT64 - group:020d}"
+def encode_run_id(run_id: int) -> str:
+    """Return the part of a key that stands for `run_id`: 20 digits, smaller for newer run ids, so the newest are listed
+    first. Raises ValueError if `run_id` is no int64."""
+    if not rules.MIN_INT64 <= run_id <= rules.MAX_INT64:
+        raise ValueError(f"group {run_id} is not a time in ns")
+    return f"{rules.MAX_INT64 - run_id:020d}"
 
 
-def job_sort_key(group: int, attempt: int, node: str) -> str:
+def job_sort_key(run_id: int, attempt: int, node: str) -> str:
     """Return an execution's sort key within its job. These keys sort in the order of a query's results."""
-    return f"{encode_group(group)}/{_MAX_ATTEMPT - attempt:010d}/{node}"
+    return f"{encode_run_id(run_id)}/{_MAX_ATTEMPT - attempt:010d}/{node}"
 
 
-def global_sort_key(group: int, attempt: int, node: str, job: str) -> str:
+def global_sort_key(run_id: int, attempt: int, node: str, job: str) -> str:
     """Return an execution's sort key among all jobs. The separator is a space, because that sorts before every
     character of a name: `n1` must come before `n1-x`."""
-    return f"{job_sort_key(group, attempt, node)} {job}"
+    return f"{job_sort_key(run_id, attempt, node)} {job}"
 
 
 def parse_sort_key(text: str) -> ExecutionKey:
     """Return the key of the execution that a result of `global_sort_key` stands for."""
-    group, attempt, names = text.split("/", 2)
+    run_id, attempt, names = text.split("/", 2)
     node, _, job = names.rpartition(" ")
-    return job, rules.MAX_INT64 - int(group), _MAX_ATTEMPT - int(attempt), node
+    return ExecutionKey(job, rules.MAX_INT64 - int(run_id), _MAX_ATTEMPT - int(attempt), node)
 
 
 class HistoryKeys:
@@ -96,10 +95,10 @@ class HistoryKeys:
         return f"{self.records_prefix}{job}/"
 
     def record(self, key: ExecutionKey) -> str:
-        return self.job_prefix(key[0]) + job_sort_key(*key[1:])
+        return self.job_prefix(key.job) + job_sort_key(key.run_id, key.attempt, key.node)
 
     def output(self, key: ExecutionKey) -> str:
-        return f"{self._outputs}{key[0]}/{job_sort_key(*key[1:])}"
+        return f"{self._outputs}{key.job}/{job_sort_key(key.run_id, key.attempt, key.node)}"
 
     def state_index_prefix(self, state: ExecutionState, node: str | None) -> str:
         """Return the prefix of the index of the executions in `state`, on `node` or on any node."""
@@ -107,8 +106,8 @@ class HistoryKeys:
 
     def index_keys(self, execution: Execution) -> set[str]:
         """Return the index keys that find the execution without its job."""
-        group, attempt, node = execution.key[1:]
-        sort_key = global_sort_key(group, attempt, node, execution.job)
+        run_id, attempt, node = execution.run_id, execution.attempt, execution.node
+        sort_key = global_sort_key(run_id, attempt, node, execution.job)
         prefixes = {self.state_index_prefix(execution.state, on_node) for on_node in (None, node)}
         if execution.reported:
             prefixes.add(self.external_index_prefix(execution.reported))
@@ -131,10 +130,10 @@ AtomicChanges = Sequence[ExecutionChange]
 class RetentionSummary:
     """What pruning needs to know about a job in order to avoid reading its records."""
 
-    run_groups: array[int] = field(default_factory=lambda: array("q"))
-    """The groups that ran, oldest first."""
-    unmerged_groups: array[int] = field(default_factory=lambda: array("q"))
-    """The groups of the skipped or missed fires that are not merged yet, oldest first."""
+    started_run_ids: array[int] = field(default_factory=lambda: array("q"))
+    """The run ids that ran, oldest first."""
+    unmerged_run_ids: array[int] = field(default_factory=lambda: array("q"))
+    """The run ids of the skipped or missed fires that are not merged yet, oldest first."""
     oldest_end: TimeNs | None = None
     """No record ended before this time. The record that ended then may have been deleted since."""
     has_failures: bool = False
@@ -150,9 +149,9 @@ class RetentionSummary:
         if end is not None and (self.oldest_end is None or end < self.oldest_end):
             self.oldest_end = end
         if execution.state.may_have_run:
-            _insert_unique(self.run_groups, execution.group)
-        elif execution.group > merge_limit:
-            _insert_unique(self.unmerged_groups, execution.group)
+            _insert_unique(self.started_run_ids, execution.run_id)
+        elif execution.run_id > merge_limit:
+            _insert_unique(self.unmerged_run_ids, execution.run_id)
 
     def mark_pruned(self, policy: RetentionPolicy, expires_at: TimeNs | None) -> None:
         """Remember that `policy` keeps all records until `expires_at`, when the first record becomes too old."""
@@ -163,13 +162,15 @@ class RetentionSummary:
         """Return whether there may be records that `policy` does not keep."""
         if self._satisfied_policy == policy:
             return self._expires_at is not None and self._expires_at < now
-        return len(self.run_groups) > policy.count or self.needs_records(policy, now)
+        return len(self.started_run_ids) > policy.count or self.needs_records(policy, now)
 
     def needs_records(self, policy: RetentionPolicy, now: TimeNs) -> bool:
         """Return whether deciding what to delete needs the records. If not, only the oldest runs are deleted."""
         if (policy.size, policy.failed_count, policy.failed_age) != (None, None, None):
             return True
-        if len(self.unmerged_groups) > policy.count or (self.has_failures and len(self.run_groups) > policy.count):
+        if len(self.unmerged_run_ids) > policy.count or (
+            self.has_failures and len(self.started_run_ids) > policy.count
+        ):
             return True
         return policy.age is not None and self.oldest_end is not None and self.oldest_end < now - policy.age
 
@@ -198,8 +199,8 @@ class JobRecords:
         old = next((stored for stored in self._records if stored.key == new.key), None)
         if old is not None and rules.should_keep_stored(old, new):
             return []
-        if old is None and not new.state.may_have_run and new.group <= self.merge_limit:
-            before = (stored for stored in self._records if stored.state is new.state and stored.group < new.group)
+        if old is None and not new.state.may_have_run and new.run_id <= self.merge_limit:
+            before = (stored for stored in self._records if stored.state is new.state and stored.run_id < new.run_id)
             newest = next(before, None)
             if newest is not None and rules.covers(newest, new):
                 return []
@@ -219,7 +220,7 @@ class JobRecords:
         steps: list[AtomicChanges] = []
         kept: list[Execution] = []
         for newer in reversed(self._records):
-            combined = rules.merge_records(kept[-1], newer) if kept and newer.group <= self.merge_limit else None
+            combined = rules.merge_records(kept[-1], newer) if kept and newer.run_id <= self.merge_limit else None
             if combined is None:
                 kept.append(newer)
             else:
@@ -229,7 +230,7 @@ class JobRecords:
         return steps
 
 
-def _insert_unique(groups: array[int], group: int) -> None:
-    index = bisect_left(groups, group)
-    if index == len(groups) or groups[index] != group:
-        groups.insert(index, group)
+def _insert_unique(run_ids: array[int], run_id: int) -> None:
+    index = bisect_left(run_ids, run_id)
+    if index == len(run_ids) or run_ids[index] != run_id:
+        run_ids.insert(index, run_id)

@@ -9,16 +9,15 @@ from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 
 import msgspec
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, ExecutionSlice, PagePosition
 from dkronpy.storage.history.output import OutputSegments
 from dkronpy.storage.history.rules import (
     ENDED_STATES,
     count_by_day,
     end_time,
-    group_bounds,
     newest_first,
+    run_id_bounds,
     split_by_job,
     time_range_of_days,
 )
@@ -29,7 +28,7 @@ from dkronpy.storage.history.store.keys import (
     decode_output,
     decode_record,
     decode_totals,
-    encode_group,
+    encode_run_id,
     global_sort_key,
     job_sort_key,
     parse_sort_key,
@@ -133,7 +132,7 @@ class StoreHistoryReader:
             # Start early and filter below. This job may have an execution that only differs from `after` by job.
             begin = None if after is None else msgspec.structs.replace(after, attempt=after.attempt + 1)
             async for execution in self._scan(query, limit, begin):
-                if after is None or newest_first(execution) > (-after.group, -after.attempt, after.node, after.job):
+                if after is None or newest_first(execution) > (-after.run_id, -after.attempt, after.node, after.job):
                     executions.append(execution)
                     if len(executions) > limit:
                         break
@@ -144,25 +143,25 @@ class StoreHistoryReader:
 
     async def _scan_job(self, query: ExecutionQuery, job: str, limit: int, after: PagePosition | None) -> _Scan:
         """Yield a job's matching executions in order. A job has few enough records to scan them all."""
-        since, until = group_bounds(query)
+        since, until = run_id_bounds(query)
         if since > until:
             return
         prefix = self._keys.job_prefix(job)
-        last = prefix + encode_group(until)
+        last = prefix + encode_run_id(until)
         if after is not None:
-            last = max(last, prefix + job_sort_key(after.group, after.attempt, after.node))
+            last = max(last, prefix + job_sort_key(after.run_id, after.attempt, after.node))
         page_size = min(max(limit + 1, _MIN_PAGE_ENTRIES), _MAX_PAGE_ENTRIES)
         async for page in list_pages(self._store, prefix, after=last, page_size=page_size):
             for entry in page.entries:
                 execution = decode_record(entry.value)
-                if execution.group < since:
+                if execution.run_id < since:
                     return
                 if query.matches(execution):
                     yield execution
 
     async def _scan_all_jobs(self, query: ExecutionQuery, limit: int, after: PagePosition | None) -> _Scan:
         """Yield all jobs' matching executions in order. Merges the index of each state, then fetches the records."""
-        since, until = group_bounds(query)
+        since, until = run_id_bounds(query)
         if since > until:
             return
         streams = self._open_indexes(query, limit + 1 if query.jobs is None else _MAX_PAGE_ENTRIES, after)
@@ -186,14 +185,14 @@ class _IndexReader:
     """Reads the sort keys in one index in order, page by page, limited to the query's time range and jobs."""
 
     def __init__(self, store: Store, prefix: str, query: ExecutionQuery, size: int, after: PagePosition | None) -> None:
-        since, until = group_bounds(query)
+        since, until = run_id_bounds(query)
         self._store = store
         self._prefix = prefix
         self._page_size = min(size, _MAX_PAGE_ENTRIES)
-        self._last = encode_group(until)
+        self._last = encode_run_id(until)
         if after is not None:
-            self._last = max(self._last, global_sort_key(after.group, after.attempt, after.node, after.job))
-        self._end = encode_group(since) + "0"  # "0" follows "/"
+            self._last = max(self._last, global_sort_key(after.run_id, after.attempt, after.node, after.job))
+        self._end = encode_run_id(since) + "0"  # "0" follows "/"
         self._jobs = query.jobs
         self._page: list[str] = []
         self._more = since <= until and query.jobs != frozenset()

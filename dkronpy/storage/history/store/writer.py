@@ -14,8 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.nodes.messages import ExecutionKey
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.storage.history.output import REPLACEMENT_SHIFT_BYTES, OutputSegments, end_offset, with_chunk
 from dkronpy.storage.history.rules import should_keep_stored
 from dkronpy.storage.history.store.draft import CommitDraft, guard_against_empty_store
@@ -92,7 +91,7 @@ class StoreHistoryWriter:
         known = await self._read_records({execution.key for execution in executions}) if read_first else {}
         jobs: dict[str, JobRecords] = {}
         for new in executions:
-            if new.job not in jobs and not new.state.may_have_run and new.group <= self.merge_limit(new.job):
+            if new.job not in jobs and not new.state.may_have_run and new.run_id <= self.merge_limit(new.job):
                 # This record may have to be merged with its neighbours, which needs all of the job's committed records.
                 await self.flush()
                 jobs[new.job] = await self.load(new.job)
@@ -123,17 +122,17 @@ class StoreHistoryWriter:
     async def move(self, keys: Sequence[ExecutionKey], job: str) -> None:
         """Implement `History.move`."""
         outputs = await self._store.get_all([self._keys.output(key) for key in keys])
-        records = await self._read_records([*keys, *((job, *key[1:]) for key in keys)])
+        records = await self._read_records([*keys, *(key.with_job(job) for key in keys)])
         for key, output in zip(keys, outputs, strict=True):
             step = CommitDraft(self._keys)
             if output is not None:
-                chunks = [OutputChunk(job, *key[1:], *segment) for segment in decode_output(output.value)]
+                chunks = [OutputChunk(*key.with_job(job), *segment) for segment in decode_output(output.value)]
                 await self._write_output(chunks, read_first=True)
                 step.delete_output(key)
                 self._outputs.pop(key, None)
             if key in records:
                 step.change(records[key], None)
-                if (job, *key[1:]) not in records:
+                if key.with_job(job) not in records:
                     step.change(None, replace(records[key], job=job))
                 step.days.clear()
             await self._add(step)
@@ -161,9 +160,9 @@ class StoreHistoryWriter:
                 step.delete_record(record)
                 await self._add(step)
 
-    async def set_merge_limit(self, job: str, group: int) -> None:
+    async def set_merge_limit(self, job: str, run_id: int) -> None:
         draft = CommitDraft(self._keys)
-        draft.set_merge_limit(job, group)
+        draft.set_merge_limit(job, run_id)
         await self._add(draft)
 
     async def load(self, job: str) -> JobRecords:

@@ -264,7 +264,7 @@ async def test_only_its_owners_read_the_result_of_a_finished_ephemeral_job(share
     await shared.node.finish(of_former_job := run("call", 5), SECRET.encode())
     await shared.node.catalog.jobs.delete("call", by=NODE)
     for person, output in ((owner, "answer"), (guest, "")):
-        _, _, result = await answered(person, f"jobs/call/runs/{execution.group}?last_line=true")
+        _, _, result = await answered(person, f"jobs/call/runs/{execution.run_id}?last_line=true")
         assert (result["success"], result["executions"][0]["last_line"]) == (True, output)
         for path in (f"jobs/call/executions/{execution.id}", f"executions/{execution.id}"):
             _, _, result = await answered(person, path)
@@ -279,7 +279,7 @@ async def test_only_its_owners_read_the_result_of_a_finished_ephemeral_job(share
     async with guest.get(f"/v1/jobs/call/executions/{execution.id}/output") as response:
         assert response.status == 403
     for person, hidden in ((mine, execution), (owner, of_former_job)):
-        for path in (f"runs/{hidden.group}", f"executions/{hidden.id}", f"executions/{hidden.id}/output"):
+        for path in (f"runs/{hidden.run_id}", f"executions/{hidden.id}", f"executions/{hidden.id}/output"):
             status, _, body = await answered(person, f"jobs/call/{path}")
             assert (status, body["detail"]) == (404, "there is no job 'call'")
         assert (await answered(person, f"executions/{hidden.id}"))[0] == 404

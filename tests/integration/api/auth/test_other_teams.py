@@ -96,12 +96,12 @@ async def filled(node: ApiNode, signed_in: SignedIn) -> SignedIn:
 
 def ended(run: Execution, size: int) -> Execution:
     changes = {
-        "started": run.group,
-        "finished": run.group + SECOND,
+        "started": run.run_id,
+        "finished": run.run_id + SECOND,
         "env": {"X": "dunnart"},
         "return_data": '"echidna"',
     }
-    changes = changes if run.job == "a-quokka" else {"started": run.group, "finished": run.group + SECOND}
+    changes = changes if run.job == "a-quokka" else {"started": run.run_id, "finished": run.run_id + SECOND}
     return replace(run, output_size=size, **changes)
 
 

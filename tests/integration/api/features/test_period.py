@@ -106,7 +106,7 @@ async def test_broken_and_recovered_jobs_with_their_last_lines(node: ApiNode, ap
     outages = {
         "broken": Outage(OutageKind.FAILED, NOW - HOUR, 0, NOW - HOUR, NOW - HOUR),
         "late": Outage(OutageKind.LATE, NOW - MINUTE, 0, NOW - MINUTE, NOW - MINUTE, detail="it started 5m late"),
-        "never": Outage(OutageKind.MISSED, NOW - 2 * MINUTE, 0, skipped.group, skipped.group, count=7),
+        "never": Outage(OutageKind.MISSED, NOW - 2 * MINUTE, 0, skipped.run_id, skipped.run_id, count=7),
         "worked": Outage(OutageKind.FAILED, NOW - 3 * HOUR, 0, NOW - 3 * HOUR, NOW - 3 * HOUR, ended=NOW - 2 * HOUR),
     }
     for name, outage in outages.items():
@@ -143,7 +143,7 @@ async def test_a_job_that_had_no_node_is_among_the_recovered(node: ApiNode, api:
     await create(api)
     skipped = msgspec.structs.replace(run("job1", HOUR, ExecutionState.SKIPPED), reason=Reason.NO_TARGET)
     await node.finish(skipped)
-    outage = Outage(OutageKind.MISSED, NOW - HOUR, 0, skipped.group, skipped.group, ended=NOW - MINUTE)
+    outage = Outage(OutageKind.MISSED, NOW - HOUR, 0, skipped.run_id, skipped.run_id, ended=NOW - MINUTE)
     await node.state("job1", outage=outage)
     found = await look(api)
     assert [(one["job"], one["recovered"]) for one in found["recovered"]] == [("job1", format_rfc3339(NOW - MINUTE))]

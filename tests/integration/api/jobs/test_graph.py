@@ -109,7 +109,7 @@ async def test_the_graph_shows_the_newest_cycle_of_related_parents(node: ApiNode
     for name in "ab":
         await create(api, name, schedule="", parent_job="root")
     await create(api, "last", schedule="", depends_on=["a", "b"])
-    await node.state("root", status_group=2)
+    await node.state("root", status_run_id=2)
     leftover = ParentRun("a", 3, NOW, chain=ChainContext(1, {"root": 1}))
     beyond_the_window = ParentRun("b", 4, 5, chain=ChainContext(2, {"root": 2}))
     await node.state("last", met=(beyond_the_window, leftover))

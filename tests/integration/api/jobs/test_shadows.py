@@ -173,7 +173,7 @@ async def test_a_shadow_counts_in_no_figure(node: ApiNode, api: TestClient) -> N
         await node.finish(record)
     await ask(api, "/v1/overview")
     await node.fly(skipped("shadow", NOW))
-    await node.fly(replace(failed, group=NOW - SECOND, finished=NOW))
+    await node.fly(replace(failed, run_id=NOW - SECOND, finished=NOW))
 
     overview = await ask(api, "/v1/overview")
     assert overview["jobs"] == {"total": 3, "disabled": 0, "failing": 0, "in_outage": 0, "shadow": 1, "moving": 0}

@@ -19,7 +19,7 @@ from tests.support.agents.signed_in import SignedIn
 
 
 def refer(*runs: Execution) -> tuple[ParentRun, ...]:
-    return tuple(ParentRun(run.job, run.group, run.finished or 0) for run in runs)
+    return tuple(ParentRun(run.job, run.run_id, run.finished or 0) for run in runs)
 
 
 class Chains:
@@ -46,7 +46,7 @@ class Chains:
         return run
 
     async def get(self, run: Execution) -> Any:
-        async with self.api.get(f"/v1/jobs/{run.job}/runs/{run.group}/chain") as response:
+        async with self.api.get(f"/v1/jobs/{run.job}/runs/{run.run_id}/chain") as response:
             assert response.status == 200, await response.text()
             return await response.json()
 
@@ -79,13 +79,13 @@ async def test_a_chain_does_not_end_between_two_steps(chains: Chains, node: ApiN
     await chains.define(a=None, b="a")
     first = chains.make("a")
     second = chains.make("b", first)
-    run_key, trigger_key = node.keys.run("a", first.group), node.keys.trigger("b", second.group)
+    run_key, trigger_key = node.keys.run("a", first.run_id), node.keys.trigger("b", second.run_id)
     await node.fly(replace(first, state=ExecutionState.RUNNING))
     await node.history.write([first], [])  # A shared history can be ahead of this server's mirror.
     assert await chains.states(first) == "running: a=running b=waiting"
     await node.write(Put(run_key, encode(RunRecord((first,), children=("b",)))))
     assert await chains.states(first) == "running: a=success b=waiting"
-    trigger = TriggerRecord(second.group, Trigger.PARENT, parents=refer(first))
+    trigger = TriggerRecord(second.run_id, Trigger.PARENT, parents=refer(first))
     await node.write(Delete(run_key), Put(trigger_key, encode(trigger)))
     assert await chains.states(first) == await chains.states(second) == "running: a=success b=waiting"
     await node.write(Delete(trigger_key))
@@ -97,14 +97,14 @@ async def test_no_step_has_run_before_its_parent_has_ended(chains: Chains, node:
     await chains.define(a=None, b="a", c="b")
     first = chains.make("a")
     second = chains.make("b", first)
-    trigger_key = node.keys.trigger("a", first.group)
-    await node.write(Put(trigger_key, encode(TriggerRecord(first.group, Trigger.MANUAL))))
+    trigger_key = node.keys.trigger("a", first.run_id)
+    await node.write(Put(trigger_key, encode(TriggerRecord(first.run_id, Trigger.MANUAL))))
     await node.history.write([first, second, chains.make("c", second)], [])  # It is read later than the mirror.
     assert await chains.states(first) == "running: a=waiting b=waiting c=waiting"
     await node.write(Delete(trigger_key))
     await node.fly(replace(first, state=ExecutionState.RUNNING))
     assert await chains.states(first) == "running: a=running b=waiting c=waiting"
-    await node.write(Delete(node.keys.run("a", first.group)))
+    await node.write(Delete(node.keys.run("a", first.run_id)))
     assert await chains.states(first) == "success: a=success b=success c=success"
 
 
@@ -115,7 +115,7 @@ async def test_a_server_whose_history_is_behind_does_not_guess(chains: Chains, m
     await chains.define(a=None, b="a")
     first = await chains.ran("a")
     monkeypatch.setattr(chains.node.history, "catch_up", lag)
-    await problem(await chains.api.get(f"/v1/jobs/a/runs/{first.group}/chain"), 503)
+    await problem(await chains.api.get(f"/v1/jobs/a/runs/{first.run_id}/chain"), 503)
 
 
 async def test_a_rerun_replaces_its_step_and_what_follows(chains: Chains) -> None:
@@ -123,11 +123,11 @@ async def test_a_rerun_replaces_its_step_and_what_follows(chains: Chains) -> Non
     first = await chains.ran("a")
     failed = await chains.ran("b", first, state="failed")
     undone = await chains.ran("undo", failed)
-    await chains.ran("b", first, state="skipped", rerun_of=failed.group)
+    await chains.ran("b", first, state="skipped", rerun_of=failed.run_id)
     assert await chains.states(first) == "failed: a=success b=failed c=blocked undo=success"
-    await chains.ran("c", await chains.ran("b", first, rerun_of=failed.group))
+    await chains.ran("c", await chains.ran("b", first, rerun_of=failed.run_id))
     assert await chains.states(undone) == "success: a=success b=success c=success undo=not_needed"
-    again = await chains.ran("a", state="running", rerun_of=first.group)
+    again = await chains.ran("a", state="running", rerun_of=first.run_id)
     assert await chains.states(failed) == "running: a=running b=waiting c=waiting undo=waiting"
     assert [len(step["earlier_runs"]) for step in (await chains.get(again))["steps"]] == [1, 3, 1, 1]
 
@@ -197,17 +197,17 @@ async def test_hidden_steps_stay_hidden(chains: Chains, signed_in: SignedIn) -> 
     ann = await signed_in.token("ann", "mine")
     first = await chains.ran("my-a")
     hidden = await chains.ran("secret", first, state="failed")
-    chain = await (await ann.get(f"/v1/jobs/my-a/runs/{first.group}/chain")).json()
+    chain = await (await ann.get(f"/v1/jobs/my-a/runs/{first.run_id}/chain")).json()
     assert {step["job_name"]: step["state"] for step in chain["steps"]} == {"my-a": "success", "my-b": "blocked"}
     assert "secret" not in str(chain)
-    await problem(await ann.get(f"/v1/jobs/secret/runs/{hidden.group}/chain"), 404)
+    await problem(await ann.get(f"/v1/jobs/secret/runs/{hidden.run_id}/chain"), 404)
 
 
 async def test_a_rerun_of_an_unrelated_parent_replaces_the_join(chains: Chains) -> None:
     await chains.define(a=None, other=None, b=["a", "other"])
     first = await chains.ran("a")
     for state in ("failed", "success"):
-        other = ParentRun("other", chains.make("other").group, scheduled_time=NOW)
+        other = ParentRun("other", chains.make("other").run_id, scheduled_time=NOW)
         origin = TriggerOrigin(parents=(*refer(first), other))
         await chains.node.finish(replace(chains.make("b", state=state), origin=origin))
         assert await chains.states(first) == f"{state}: a=success b={state}"
@@ -250,7 +250,7 @@ async def test_owners_read_the_chain_of_their_finished_ephemeral_jobs(chains: Ch
         await chains.ran(name, first)
     await chains.node.catalog.jobs.delete_ephemeral(dict.fromkeys("bca", NOW))
     assert not chains.node.mirror.jobs
-    path = f"/v1/jobs/a/runs/{first.group}/chain"
+    path = f"/v1/jobs/a/runs/{first.run_id}/chain"
     chain = await (await (await signed_in.token("bob", "bob")).get(path)).json()
     assert [(step["job_name"], step["parents"]) for step in chain["steps"]] == [("a", {}), ("b", {"a": "success"})]
     assert await problem(await (await signed_in.token("cy", "cy")).get(path), 404) == "there is no job 'a'"

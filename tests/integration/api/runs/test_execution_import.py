@@ -129,7 +129,7 @@ async def test_waits_until_the_leader_has_counted_the_executions(node: ApiNode, 
     request = asyncio.ensure_future(api.post(PATH, params={"count": "true"}, json=[ran(2), ran(1)]))
     while "job1" not in node.mirror.imported:  # noqa: ASYNC110
         await asyncio.sleep(0)
-    assert [run.group for run in node.mirror.imported["job1"].value.executions] == [1, 2]
+    assert [run.run_id for run in node.mirror.imported["job1"].value.executions] == [1, 2]
     assert not request.done()
     await node.write(Delete(node.keys.imported("job1")))
     assert (await request).status == 200

@@ -550,7 +550,7 @@ async def test_lists_say_which_failures_are_over(node: ApiNode, api: TestClient)
     await create(api)
     for n in range(3):
         await node.finish(ran(NOW + n * 5 * SECOND, ExecutionState.FAILED if n != 1 else ExecutionState.SUCCESS))
-    outage = Outage(OutageKind.FAILED, NOW, NOW, group=NOW + 10 * SECOND)
+    outage = Outage(OutageKind.FAILED, NOW, NOW, run_id=NOW + 10 * SECOND)
     await node.state("job1", last_success=NOW + 6 * SECOND, outage=outage)
     assert [e.get("recovered") for e in await listed(api, "/v1/executions")] == [False, None, True]
     await node.state("job1", outage=msgspec.structs.replace(outage, ended=NOW), last_success=NOW + 20 * SECOND)

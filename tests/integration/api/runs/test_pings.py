@@ -36,7 +36,7 @@ def reports(node: ApiNode) -> list[HostReport]:
 
 
 async def output(node: ApiNode, report: HostReport) -> bytes:
-    return (await node.history.read_output("job1", report.group, 1, report.host)).data
+    return (await node.history.read_output("job1", report.run_id, 1, report.host)).data
 
 
 def later(node: ApiNode, seconds: int) -> None:

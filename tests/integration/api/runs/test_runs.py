@@ -67,7 +67,7 @@ async def test_answers_name_runs_by_number_and_as_text(node: ApiNode, api: TestC
 
 
 async def test_notifications_name_the_runs_that_failed(node: ApiNode, api: TestClient) -> None:
-    failed = NotificationSubject("job1", Outage(OutageKind.FAILED, NOW, NOW, group=NOW - 5, last=NOW - 3))
+    failed = NotificationSubject("job1", Outage(OutageKind.FAILED, NOW, NOW, run_id=NOW - 5, last=NOW - 3))
     fault = NotificationSubject("disk", Outage(OutageKind.FAULT, NOW, NOW))
     await node.write(Put(node.keys.of(NOTIFICATIONS)("7"), encode(Notification("ops", NOW, (failed, fault)))))
     (found,) = await listed(api, "/v1/notifications")

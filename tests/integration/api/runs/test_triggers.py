@@ -8,7 +8,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.api.runs import routes
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.store.contract import Delete
@@ -73,7 +73,7 @@ async def test_lists_waiting_triggers(api: TestClient, node: ApiNode) -> None:
 
 async def decide(node: ApiNode, group: int, outcome: Execution) -> None:
     """Act as a leader that sees the cancellation."""
-    key, asked = ("job1", group, 0, ""), asyncio.Event()
+    key, asked = ExecutionKey("job1", group, 0, ""), asyncio.Event()
     unsubscribe = node.mirror.subscribe(lambda _: asked.set() if key in node.mirror.kills else None)
     await asked.wait()
     unsubscribe()
@@ -108,7 +108,7 @@ async def test_cancel_a_trigger_without_a_leader(
         group = (await response.json())["run"]["group"]
     async with api.delete(f"/v1/jobs/job1/triggers/{group}") as response:
         assert response.status == 202
-    assert ("job1", group, 0, "") in node.mirror.kills
+    assert ExecutionKey("job1", group, 0, "") in node.mirror.kills
     for wrong in ("x", "0", "1" * 30):
         await problem(await api.delete(f"/v1/jobs/job1/triggers/{wrong}"), 404)
 

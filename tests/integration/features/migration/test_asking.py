@@ -29,7 +29,7 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import MigrationResponsePart
 from dkronpy.core.model.records import Epoch
-from dkronpy.core.planner.step import Inbox
+from dkronpy.core.planner.batch import Inbox
 from dkronpy.features.migration.cutover import driver_client
 from dkronpy.features.migration.cutover.driver_client import DriverClient
 from dkronpy.features.migration.model.migration import (

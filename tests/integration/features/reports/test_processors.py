@@ -14,7 +14,7 @@ import pytest
 
 from dkronpy.cluster.config import Settings
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.features.reports import sender
 from dkronpy.features.reports.output import OutputWaiter
 from dkronpy.features.reports.processors import fluent
@@ -65,7 +65,7 @@ class Server:
         execution = Execution(
             **{
                 "job": "backup",
-                "group": NOON,
+                "run_id": NOON,
                 "attempt": 1,
                 "node": "db1",
                 "state": ExecutionState.SUCCESS,
@@ -165,9 +165,9 @@ async def test_output_stays_if_one_processor_fails(
     assert kept.data == b"one\ntwo\n"
     assert sorted(server.counted) == [("files", "delivered"), ("syslog", "given_up")]
     assert f"can't reach {tmp_path}/nobody" in caplog.text
-    _, kept = await server.run({"files": {"log_dir": f"{tmp_path}/file/x"}}, group=NOON + 1)
+    _, kept = await server.run({"files": {"log_dir": f"{tmp_path}/file/x"}}, run_id=NOON + 1)
     assert kept.data == b"one\ntwo\n"
-    _, kept = await server.run({"files": good, "kafka": {}}, group=NOON + 2)
+    _, kept = await server.run({"files": good, "kafka": {}}, run_id=NOON + 2)
     assert kept.data == b"one\ntwo\n"
     assert "processors.kafka: is unknown" in caplog.text
 
@@ -186,7 +186,9 @@ async def test_output_that_no_processor_reads_leaves_no_file_open(history: Sqlit
     for job in ("backup", "other"):
         await outputs.keep([OutputChunk(job, NOON, 1, "db1", 0, bytes(300_000))])
     assert len(os.listdir("/proc/self/fd")) == len(before) + 1
-    assert await outputs.read(("backup", NOON, 1, "db1"), 299_999, 10) == StoredOutput(299_999, b"\0", 300_000)
+    assert await outputs.read(ExecutionKey("backup", NOON, 1, "db1"), 299_999, 10) == StoredOutput(
+        299_999, b"\0", 300_000
+    )
     outputs.close()
     assert len(os.listdir("/proc/self/fd")) == len(before)
 
@@ -317,7 +319,7 @@ async def test_fluent_must_acknowledge(
         monkeypatch.setenv("FLUENTBIT_HOST", "127.0.0.1")
         monkeypatch.setenv("FLUENTBIT_PORT", str(server.port))
         caplog.clear()
-        _, kept = await start().run({"fluent": {}}, group=NOON + 1)
+        _, kept = await start().run({"fluent": {}}, run_id=NOON + 1)
     assert "does not answer" in caplog.text
     assert kept.data == b"one\ntwo\n"
 
@@ -340,7 +342,7 @@ async def test_elasticsearch(start: Callable[..., Server]) -> None:
             "job_name": "backup",
             "node_name": "db1",
             "execution": execution.id,
-            "group": NOON,
+            "run_id": NOON,
             "attempt": 1,
             "state": "failed",
             "success": False,
@@ -367,10 +369,10 @@ async def test_elasticsearch_as_the_servers_file_says(
         assert request.path.startswith("/dkron-2026-12-20/_doc/")
         assert request.headers["Authorization"] == "Basic ZWxhc3RpYzpzZWNyZXQx"
         server.status, server.answer = 403, "no access for elastic"
-        _, kept = await start().run({"elasticsearch": {"config": "es1"}}, group=NOON + 1)
+        _, kept = await start().run({"elasticsearch": {"config": "es1"}}, run_id=NOON + 1)
         assert kept.data == b"one\ntwo\n"
         assert re.search(r"Elasticsearch at 127.0.0.1:\d+ .*403.*no access for elastic", caplog.text)
-        await start().run({"elasticsearch": {"config": "es2"}}, group=NOON + 2)
+        await start().run({"elasticsearch": {"config": "es2"}}, run_id=NOON + 2)
         assert "has no entry 'es2'" in caplog.text
 
 
@@ -384,7 +386,7 @@ async def test_slack(start: Callable[..., Server], tmp_path: Path, caplog: pytes
         await start().run({"slack": options})
         assert not server.requests
         _, kept = await start(public_url="https://cron.example.org").run(
-            {"slack": options}, b"<!channel> ``` @here\n", group=NOON + 1, state=ExecutionState.FAILED, exit_code=3
+            {"slack": options}, b"<!channel> ``` @here\n", run_id=NOON + 1, state=ExecutionState.FAILED, exit_code=3
         )
         (request,) = server.requests
         assert request.path == "/services/SECRET"
@@ -396,7 +398,7 @@ async def test_slack(start: Callable[..., Server], tmp_path: Path, caplog: pytes
         assert "<https://cron.example.org/ui/#/jobs/backup/executions/" in text
         assert kept.data == b"<!channel> ``` @here\n"
         server.status, server.answer = 404, "no_service"
-        await start().run({"slack": {**options, "onSuccess": "true"}}, group=NOON + 2)
+        await start().run({"slack": {**options, "onSuccess": "true"}}, run_id=NOON + 2)
     assert re.search(r"Slack.*'ops' .*404.*no_service", caplog.text)
     assert "SECRET" not in caplog.text
 
@@ -412,7 +414,7 @@ async def test_email(start: Callable[..., Server], tmp_path: Path) -> None:
         server = start(mail_host="127.0.0.1", mail_port=usual.port, mail_from="dkron@x.org")
         options = {"emails": "a@x.org, b@x.org", "onSuccess": "true"}
         await server.run({"email": {**options, "provider": "p1"}})
-        await server.run({"email": options}, group=NOON + 1, state=ExecutionState.FAILED, error="no space left")
+        await server.run({"email": options}, run_id=NOON + 1, state=ExecutionState.FAILED, error="no space left")
     (mail,) = provider.mails
     assert (mail.sender, mail.receivers, mail.username) == ("cron@x.org", ["a@x.org", "b@x.org"], "me")
     assert mail.message["Subject"] == "[Staging] backup succeeded on db1"

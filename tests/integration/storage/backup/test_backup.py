@@ -366,12 +366,12 @@ async def test_a_backup_leaves_out_undecided_fires(tmp_path: Path) -> None:
         await fill(store, history)
         owed = Cursor(T, "tick", 99, (Sweep(T - 35 * SECOND, "", T - 25 * SECOND),))
         await store.commit([], [Put(KEYS.cursor(), encode(owed))])
-        kept = {line.execution.group for line in await lines_of(store, history) if isinstance(line, BackupExecution)}
-        assert kept == {execution.group for execution in KEPT} - {T - 30 * SECOND}
+        kept = {line.execution.run_id for line in await lines_of(store, history) if isinstance(line, BackupExecution)}
+        assert kept == {execution.run_id for execution in KEPT} - {T - 30 * SECOND}
         decided = JobState(decided=T - 25 * SECOND, backfill=BackfillProgress(T - 5, 1))
         await store.commit([], [Put(KEYS.state("tick"), encode(decided))])
-        kept = {line.execution.group for line in await lines_of(store, history) if isinstance(line, BackupExecution)}
-        assert kept == {execution.group for execution in KEPT}
+        kept = {line.execution.run_id for line in await lines_of(store, history) if isinstance(line, BackupExecution)}
+        assert kept == {execution.run_id for execution in KEPT}
 
 
 async def test_a_backup_leaves_out_the_sessions_of_people(tmp_path: Path) -> None:

@@ -42,4 +42,4 @@ async def test_a_cut_output(tmp_path: Path, limit: int) -> None:
 async def test_more_outputs_than_one_read_takes(tmp_path: Path) -> None:
     outputs = [b"%d\n" % number * (50_000 if number > 1020 else 1) for number in range(1100)]
     chunks = await chunks_in_backup(tmp_path, 256_000, outputs)
-    assert [chunk.data for chunk in sorted(chunks, key=lambda chunk: chunk.group)] == outputs
+    assert [chunk.data for chunk in sorted(chunks, key=lambda chunk: chunk.run_id)] == outputs

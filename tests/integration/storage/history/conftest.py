@@ -256,14 +256,14 @@ def ran(job: str, group: int, state: ExecutionState = ExecutionState.SUCCESS, **
     fields = {"attempt": 1, "node": "n1", "fire": group, **fields}
     if state.is_final:
         fields.setdefault("finished", group + SECOND)
-    return Execution(job=job, group=group, state=state, **fields)
+    return Execution(job=job, run_id=group, state=state, **fields)
 
 
 def idle(
     job: str, group: int, reason: str = "overlap", state: ExecutionState = ExecutionState.SKIPPED, **fields: Any
 ) -> Execution:
     """Return a fire of `job` that did not run."""
-    return Execution(job=job, group=group, state=state, reason=reason, fire=group, decided=group, **fields)
+    return Execution(job=job, run_id=group, state=state, reason=reason, fire=group, decided=group, **fields)
 
 
 def piece(execution: Execution, offset: int, data: bytes) -> OutputChunk:

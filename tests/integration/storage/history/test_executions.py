@@ -13,7 +13,7 @@ from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, pi
 
 FULL_RECORD = Execution(
     job="job-ä",
-    group=T0,
+    run_id=T0,
     attempt=2,
     node="node-1",
     state=ExecutionState.FAILED,
@@ -50,7 +50,7 @@ async def everything(history: History, query: ExecutionQuery, page: int) -> list
 
 
 def in_order(executions: list[Execution]) -> list[Execution]:
-    return sorted(executions, key=lambda e: (-e.group, -e.attempt, e.node, e.job))
+    return sorted(executions, key=lambda e: (-e.run_id, -e.attempt, e.node, e.job))
 
 
 async def test_an_empty_history(history: History) -> None:
@@ -156,17 +156,17 @@ async def test_every_query_is_sorted_and_paged(history: History) -> None:
         (None, frozenset({"a-b", "b", "none"})),
     )
     for job, group, chosen, node, (since, until), jobs in conditions:
-        query = ExecutionQuery(job=job, group=group, states=chosen, node=node, since=since, until=until, jobs=jobs)
+        query = ExecutionQuery(job=job, run_id=group, states=chosen, node=node, since=since, until=until, jobs=jobs)
         expected = in_order(
             [
                 e
                 for e in written
                 if (job is None or e.job == job)
-                and (group is None or e.group == group)
+                and (group is None or e.run_id == group)
                 and (chosen is None or e.state in chosen)
                 and (node is None or e.node == node)
-                and (since is None or e.group >= since)
-                and (until is None or e.group <= until)
+                and (since is None or e.run_id >= since)
+                and (until is None or e.run_id <= until)
                 and (jobs is None or e.job in jobs)
             ]
         )
@@ -193,7 +193,7 @@ async def test_finds_the_runs_of_some_jobs(history: History, others: int) -> Non
     pages, cursor = [], None
     while cursor is not None or not pages:
         page = await history.query(ExecutionQuery(jobs=jobs), limit=5, cursor=cursor)
-        pages.append([(execution.group - T0, execution.job) for execution in page.executions])
+        pages.append([(execution.run_id - T0, execution.job) for execution in page.executions])
         cursor = page.cursor
         assert cursor is None or decode_cursor(cursor).job in wanted
     assert list(map(len, pages)) == [5] * 9 + [3]
@@ -205,7 +205,7 @@ async def test_time_limits_beyond_all_executions(history: History) -> None:
     await history.write([ran("a", T0)], [])
     assert await history.count(ExecutionQuery(since=-(10**30), until=10**30)) == 1
     assert len((await history.query(ExecutionQuery(since=-(10**30), until=10**30))).executions) == 1
-    assert (await history.query(ExecutionQuery(group=10**30))).executions == ()
+    assert (await history.query(ExecutionQuery(run_id=10**30))).executions == ()
     assert await history.count(ExecutionQuery(since=10**30)) == 0
     assert await history.count(ExecutionQuery(job="a", until=-(10**30))) == 0
 
@@ -215,7 +215,7 @@ async def test_a_cursor_is_not_affected_by_newer_executions(history: History) ->
     first = await history.query(ExecutionQuery(job="a"), limit=4)
     await history.write([ran("a", T0 + n) for n in range(10, 20)], [])
     second = await history.query(ExecutionQuery(job="a"), limit=4, cursor=first.cursor)
-    assert [e.group - T0 for e in second.executions] == [5, 4, 3, 2]
+    assert [e.run_id - T0 for e in second.executions] == [5, 4, 3, 2]
     await history.delete("a", until=T0 + 2)
     assert (await history.query(ExecutionQuery(job="a"), limit=4, cursor=second.cursor)).executions == ()
 
@@ -312,7 +312,7 @@ async def test_deletes_one_job_up_to_a_time(history: History) -> None:
     names = ("a", "a-b", "A", "ab", "a%", "_", "a_")
     await history.write([ran(job, T0 + n) for job in names for n in range(5)], [])
     assert await history.delete("a", until=T0 + 2) == 3
-    assert [e.group - T0 for e in (await history.query(ExecutionQuery(job="a"))).executions] == [4, 3]
+    assert [e.run_id - T0 for e in (await history.query(ExecutionQuery(job="a"))).executions] == [4, 3]
     assert await history.delete("a_", until=T0 + 99) == 5
     assert await history.delete("none", until=T0) == 0
     assert await history.count(ExecutionQuery()) == 5 * 7 - 3 - 5
@@ -326,7 +326,7 @@ async def test_deletes_cancelled_triggers_with_their_job(history: History) -> No
     ]
     await history.write([*cancelled, ran("a", later), ran("a", T0)], [])
     assert await history.delete("a", until=T0 + 2) == 3
-    assert [(e.group - later, e.attempt) for e in (await history.query(ExecutionQuery(job="a"))).executions] == [
+    assert [(e.run_id - later, e.attempt) for e in (await history.query(ExecutionQuery(job="a"))).executions] == [
         (3, 0),
         (2, 0),
         (0, 1),
@@ -361,5 +361,5 @@ async def test_a_cancelled_write_does_not_affect_others(history: History) -> Non
     results = await asyncio.gather(*tasks, return_exceptions=True)
     assert all(result is None for result in results[1::2])
     await history.write([ran("a", T0 + SECOND)], [])
-    kept = {e.group for e in (await history.query(ExecutionQuery(job="a"))).executions}
+    kept = {e.run_id for e in (await history.query(ExecutionQuery(job="a"))).executions}
     assert kept >= {T0 + n for n in range(1, 40, 2)} | {T0 + SECOND}

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, RetentionPolicy
 from tests.integration.storage.history.conftest import DAY, SECOND, T0, idle, ran
 from tests.support.storage.memory_history import MemoryHistory
@@ -90,7 +90,7 @@ retentions = st.builds(
     st.integers(1, 30),
 )
 prunes = st.builds(Prune, retentions, st.dictionaries(jobs, retentions, max_size=2), st.integers(1, 8))
-kept = runs.filter(lambda e: e.group % 2 == 0) | idles.filter(lambda e: e.group % 2 == 1)
+kept = runs.filter(lambda e: e.run_id % 2 == 0) | idles.filter(lambda e: e.run_id % 2 == 1)
 """Return consistent executions: a group has either runs or one record of a fire that did not run."""
 of_one_job = kept.map(lambda e: msgspec.structs.replace(e, job="a", reason=e.reason and "overlap"))
 kept_writes = st.builds(Write, st.lists(kept, max_size=6), st.lists(chunks(), max_size=3))
@@ -113,13 +113,13 @@ async def check(history: History, writes: Sequence[Write]) -> None:
             ):
                 records[new.key] = new
         for chunk in write.chunks:
-            key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
+            key = ExecutionKey(chunk.job, chunk.run_id, chunk.attempt, chunk.node)
             output[key] |= dict(enumerate(chunk.data, chunk.offset))
             end = max(output[key], default=-1) + 1
             output[key] = {place: byte for place, byte in output[key].items() if place >= end - LIMIT}
     found = (await history.query(ExecutionQuery(), limit=1000)).executions
     assert {e.key: e for e in found} == records
-    assert list(found) == sorted(records.values(), key=lambda e: (-e.group, -e.attempt, e.node, e.job))
+    assert list(found) == sorted(records.values(), key=lambda e: (-e.run_id, -e.attempt, e.node, e.job))
     days: defaultdict[str, list[int]] = defaultdict(lambda: [0, 0])
     for e in records.values():
         if e.state.is_final and e.state.may_have_run:
@@ -175,7 +175,7 @@ async def check_deletes_and_retention(make: Make, steps: Sequence[Write | Delete
             assert (await history.query(ExecutionQuery(), limit=1000)) == (
                 await model.query(ExecutionQuery(), limit=1000)
             ), step
-        keys = [(job, T0, 1, node) for job in ("a", "a-b", "b") for node in ("n1", "n2")]
+        keys = [ExecutionKey(job, T0, 1, node) for job in ("a", "a-b", "b") for node in ("n1", "n2")]
         assert await history.read_tails(keys, tail=99) == await model.read_tails(keys, tail=99)
         assert await history.daily_counts(3, today="2023-11-15") == await model.daily_counts(3, today="2023-11-15")
 

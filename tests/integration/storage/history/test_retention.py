@@ -40,7 +40,7 @@ async def prune(
 
 async def kept(history: History, job: str) -> list[int]:
     """Return the job's groups, relative to T0."""
-    return [e.group - T0 for e in (await history.query(ExecutionQuery(job=job), limit=10_000)).executions]
+    return [e.run_id - T0 for e in (await history.query(ExecutionQuery(job=job), limit=10_000)).executions]
 
 
 def summary(
@@ -51,8 +51,8 @@ def summary(
 
 
 def gist(execution: Execution) -> tuple[int, int, int, str, str]:
-    last = max(execution.group, execution.last)
-    return execution.group - T0, last - T0, execution.count, execution.reason, execution.state
+    last = max(execution.run_id, execution.last)
+    return execution.run_id - T0, last - T0, execution.count, execution.reason, execution.state
 
 
 async def gists(history: History, job: str = "a") -> list[tuple[int, int, int, str, str]]:
@@ -290,7 +290,7 @@ async def test_limits_still_hold_after_deletes_and_replacements(history: History
 
 
 async def test_a_queued_fire_that_did_not_run_counts_as_skipped(history: History) -> None:
-    queued = Execution(job="a", group=T0, state=ExecutionState.QUEUED)
+    queued = Execution(job="a", run_id=T0, state=ExecutionState.QUEUED)
     await history.write([queued, ran("a", T0 + 1), ran("a", T0 + 2)], [])
     await history.write([idle("a", T0), idle("a", T0 + 3)], [])
     await prune(history, 2)
@@ -305,7 +305,7 @@ async def test_a_queued_fire_that_did_not_run_counts_as_skipped(history: History
 
 async def test_queued_fires_that_did_not_run_are_merged(history: History) -> None:
     await prune(history)
-    await history.write([Execution(job="a", group=T0 + n, state=ExecutionState.QUEUED) for n in range(4)], [])
+    await history.write([Execution(job="a", run_id=T0 + n, state=ExecutionState.QUEUED) for n in range(4)], [])
     await history.write([idle("a", T0 + n) for n in range(4)], [])
     await prune(history, 1)
     assert await gists(history) == [(3, 3, 1, "overlap", "skipped"), (0, 2, 3, "overlap", "skipped")]

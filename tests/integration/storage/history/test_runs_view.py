@@ -91,7 +91,7 @@ async def test_shows_every_run(make_database: Make) -> None:
 
 def expected(run: Execution, **computed: Any) -> dict[str, Any]:
     return {
-        "job": run.job, "id": run.id, "run_id": run.group, "attempt": run.attempt, "node": run.node,
+        "job": run.job, "id": run.id, "run_id": run.run_id, "attempt": run.attempt, "node": run.node,
         "state": run.state.value, "exit_code": run.exit_code, "external_id": run.reported, **computed,
     }  # fmt: skip
 

@@ -30,7 +30,7 @@ async def groups(
             timeout_seconds=pages % 2 * 10,
         )
         assert len(page.executions) <= limit
-        found += [execution.group - T0 for execution in page.executions]
+        found += [execution.run_id - T0 for execution in page.executions]
         cursor, pages = page.cursor, pages + 1
         if cursor is None:
             return found
@@ -109,7 +109,7 @@ async def test_search_examines_a_few_executions_per_call(history: History, monke
         ExecutionQuery(states=frozenset({ExecutionState.LOST, ExecutionState.SUCCESS})),
     ):
         expected = [e for e in (await history.query(query)).executions if e in runs[::2] or e == large]
-        assert await groups(history, query, text="text", limit=2) == [e.group - T0 for e in expected]
+        assert await groups(history, query, text="text", limit=2) == [e.run_id - T0 for e in expected]
         assert await groups(history, query, text="texts") == []
     assert await groups(history, ExecutionQuery(states=frozenset()), text="text") == []
 

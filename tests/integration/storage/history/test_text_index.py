@@ -141,7 +141,7 @@ async def test_cursors_tell_nothing_of_the_runs_of_other_jobs(history: History) 
     """They don't depend on where the blocks of the index end, which is where runs of any job are."""
     runs = [ran("many", T0 + n, output_size=4) for n in range(300)]
     rare = [ran("rare", T0 + n, output_size=4) for n in range(7, 300, 97)]
-    await history.write([*runs, *rare], [piece(run, 0, b"%4d" % (run.group - T0)) for run in (*runs, *rare)])
+    await history.write([*runs, *rare], [piece(run, 0, b"%4d" % (run.run_id - T0)) for run in (*runs, *rare)])
     await index(history)
     for query in (ExecutionQuery(jobs=frozenset({"rare"})), ExecutionQuery(job="rare")):
         cursor, places = None, []
@@ -150,9 +150,9 @@ async def test_cursors_tell_nothing_of_the_runs_of_other_jobs(history: History) 
                 query, Needle(b" 104"), cursor=cursor or encode_position(PagePosition(T0 + 400, 1, "", ""))
             )
             cursor = page.cursor
-            places.append(cursor and decode_cursor(cursor).group - T0)
+            places.append(cursor and decode_cursor(cursor).run_id - T0)
         assert places[-1] is None
-        assert {*places[:-1]} <= {run.group - T0 + 1 for run in rare}
+        assert {*places[:-1]} <= {run.run_id - T0 + 1 for run in rare}
 
 
 async def blocks(history: Any) -> list[tuple[int, bytes | None]]:
@@ -164,7 +164,7 @@ async def blocks(history: Any) -> list[tuple[int, bytes | None]]:
 async def test_the_index_shrinks_with_the_history(history: History) -> None:
     runs = [ran("often", T0 + n, output_size=4) for n in range(240)]
     rare = [ran("rare", T0 + n, output_size=4) for n in range(0, 240, 30)]
-    await history.write([*runs, *rare], [piece(run, 0, b"%4d" % (run.group - T0)) for run in (*runs, *rare)])
+    await history.write([*runs, *rare], [piece(run, 0, b"%4d" % (run.run_id - T0)) for run in (*runs, *rare)])
     await index(history)
     full = len(await blocks(history))
     assert full > 50
@@ -172,7 +172,7 @@ async def test_the_index_shrinks_with_the_history(history: History) -> None:
     for _ in range(20):
         await history.update_text_index()
     assert len(await blocks(history)) < full / 4
-    assert [run.group - T0 for run in await found(history, ExecutionQuery(), "90", 1)] == [90]
+    assert [run.run_id - T0 for run in await found(history, ExecutionQuery(), "90", 1)] == [90]
 
 
 async def test_long_outputs_do_not_enlarge_the_index(kind: Any, monkeypatch: pytest.MonkeyPatch) -> None:

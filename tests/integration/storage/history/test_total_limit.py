@@ -28,7 +28,7 @@ async def kept(history: History, job: str) -> list[int]:
     """Return the numbers of the runs that still have their output."""
     runs = (await history.query(ExecutionQuery(job=job), limit=1000)).executions
     tails = await history.read_tails([run.key for run in runs], tail=1)
-    return sorted(run.group - T0 for run in runs if tails[run.key].data == b"x")
+    return sorted(run.run_id - T0 for run in runs if tails[run.key].data == b"x")
 
 
 def size_of(path: Path) -> int:

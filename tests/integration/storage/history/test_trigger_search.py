@@ -24,7 +24,7 @@ async def test_a_search_by_trigger(path, triggers: str, expected: list[int]) -> 
     async with sqlite(path) as history:
         await history.write(RUNS, [])
         page = await search(history, ExecutionQuery(), SearchCriteria(triggers=frozenset(triggers.split(","))), limit=9)
-        assert [run.group - T0 for run in page.executions] == expected
+        assert [run.run_id - T0 for run in page.executions] == expected
 
 
 async def test_fires_of_the_schedule_are_not_read(path) -> None:

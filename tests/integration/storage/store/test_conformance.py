@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.core.planner.step import MAX_STEP_BYTES, max_step_bytes
+from dkronpy.core.planner.batch import MAX_BATCH_BYTES, max_batch_bytes
 from dkronpy.storage.store.contract import (
     MAX_COMMIT_BYTES,
     MAX_COMMIT_PARTS,
@@ -203,7 +203,7 @@ class TestCommit:
 
     async def test_accepts_the_largest_step(self, store: Store) -> None:
         keys = [f"key{n:04}" for n in range(store.max_parts - 3)]
-        size = (MAX_COMMIT_BYTES - MAX_STEP_BYTES + max_step_bytes(len(keys))) // len(keys) - 8
+        size = (MAX_COMMIT_BYTES - MAX_BATCH_BYTES + max_batch_bytes(len(keys))) // len(keys) - 8
         await store.commit([], [*(Put(key, b"x" * size) for key in keys), CursorMove("cursor", b"")])
         page = await store.list("key", limit=len(keys))
         assert [len(entry.value) for entry in page.entries] == [size] * len(keys)

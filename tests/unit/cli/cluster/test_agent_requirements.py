@@ -5,10 +5,10 @@ import sys
 
 import pytest
 
-from dkronpy.cli.base.context import CommandError
 from dkronpy.cli.cluster import agent_requirements
 from dkronpy.cli.cluster.agent_requirements import check_requirements
 from dkronpy.cluster.config import load
+from dkronpy.console.context import CommandError
 
 
 def check(*options: str) -> None:

@@ -4,9 +4,9 @@ import socket
 
 import pytest
 
-from dkronpy.cli.base import context
 from dkronpy.cli.cluster import members
 from dkronpy.cluster.config import addresses
+from dkronpy.console import context
 from tests.support.outside.fake_api import Answer, FakeServer
 from tests.unit.cli.conftest import Dkron, mentions
 from tests.unit.cli.test_commands import member

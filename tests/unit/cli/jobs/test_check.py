@@ -13,7 +13,7 @@ import pytest
 from jsonschema import Draft7Validator
 
 from dkronpy.cli.jobs.apply.export import SCHEMA_PATH
-from dkronpy.cli.jobs.apply.kinds import HANDLERS_BY_KIND
+from dkronpy.features.documents.kinds import HANDLERS_BY_KIND
 from dkronpy.util.files.documents import parse_documents, parse_single_document
 from tests.support.programs import ROOT
 from tests.unit.cli.conftest import Dkron, Result, mentions

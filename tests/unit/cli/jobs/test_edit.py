@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from dkronpy.cli.base import editor
 from dkronpy.cli.jobs.edit import get_editable_fields
+from dkronpy.console import editor
 from tests.support.outside.fake_api import Answer, FakeServer, make_job, problem
 from tests.unit.cli.conftest import Dkron, mentions
 

@@ -5,11 +5,11 @@ from argparse import Namespace
 
 import pytest
 
-from dkronpy.cli.base.context import CommandContext, UsageError
 from dkronpy.cli.service.configuration import ServiceConfiguration
 from dkronpy.cli.service.plan import AGENT_UNIT, SERVER_UNIT, MachineState, ServiceLayout
 from dkronpy.cluster.config import SettingsError
 from dkronpy.cluster.rpc.join_token import JoinGrant, JoinToken
+from dkronpy.console.context import CommandContext, UsageError
 from tests.support.certificates import Authority
 
 KEY = "AAECAwQFBgcICQoLDA0ODw=="
@@ -101,7 +101,7 @@ def test_the_local_url_fits_the_certificate_but_stays_on_this_machine(configure,
 @pytest.mark.parametrize(("given", "local", "other"), [(None, "local", ""), ("", "", ""), ("own", "own", "own")])
 def test_the_local_token_is_not_used_for_another_address(tmp_path, monkeypatch, given, local, other):
     monkeypatch.setattr("os.environ", {"HOME": str(tmp_path)} | ({} if given is None else {"DKRON_API_TOKEN": given}))
-    monkeypatch.setattr("dkronpy.cli.base.context.Client", lambda url, token, ca_file, **_: (url, token, ca_file))
+    monkeypatch.setattr("dkronpy.console.context.Client", lambda url, token, ca_file, **_: (url, token, ca_file))
     (tmp_path / ".dkron").mkdir()
     (tmp_path / ".dkron/client.json").write_text('{"url": "https://here", "token": "local", "ca_file": "/ca"}')
     context = CommandContext(Namespace())

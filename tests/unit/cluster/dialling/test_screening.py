@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from dkronpy.cluster.dialling.screening import ForbiddenMessageError, screen
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.runs.execution import ExecutionState, Usage
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Usage
 from dkronpy.core.options.options import PluginDescription
 from tests.support.agents.dialling import MESSAGES_WITHOUT_RUNS, list_reports
 
-OWN = ("job", 5, 1, "shop")
+OWN = ExecutionKey("job", 5, 1, "shop")
 RESULT = messages.ExecutionEnded(OWN, ExecutionState.SUCCESS, 1, 2)
 
 

@@ -57,7 +57,7 @@ async def test_corrects_a_job_that_ran_every_second_for_a_day() -> None:
                 keys.job("busy"): old,
                 keys.job("new"): new,
                 keys.edit("new", now + DAY): Edit(now + DAY, "me", new),
-                keys.state("busy"): JobState(adopted=now - DAY, status_group=now + DAY, last_success=now + DAY),
+                keys.state("busy"): JobState(adopted=now - DAY, status_run_id=now + DAY, last_success=now + DAY),
                 keys.run("busy", now + 7 * SECOND): RunRecord((missed(now + 7 * SECOND),)),
                 keys.cursor(): Cursor(now + DAY, "busy", 90_000),
                 keys.pause(): Pause(now + DAY),
@@ -80,7 +80,7 @@ async def test_corrects_a_job_that_ran_every_second_for_a_day() -> None:
         assert early[0] == now + 2001 * SECOND
         assert len(early) == 86_400 - 2001
         assert len(encode(state)) < 5000
-        assert max(state.status_group, state.last_success or 0) <= time.time_ns()
+        assert max(state.status_run_id, state.last_success or 0) <= time.time_ns()
         assert mirror.jobs["new"].value.since == mirror.jobs["new"].value.created <= time.time_ns()
         assert [edit.since for edit in await resources.catalog.jobs.list_edits("new")] == [
             mirror.jobs["new"].value.since

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 from dkronpy.cluster.leader.maintenance import JOBS_PER_BATCH, DeletionQueue
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.step import Inbox
+from dkronpy.core.planner.batch import Inbox
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
 

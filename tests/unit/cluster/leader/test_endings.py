@@ -8,21 +8,21 @@ import pytest
 from dkronpy.cluster.leader.held_results import MAX_OUTPUT_STALL_SECONDS
 from dkronpy.cluster.metrics.statsd import Statsd
 from dkronpy.core.model.nodes import messages
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.storage.history.contract import HistoryError
 from tests.support.virtual_time import on_virtual_clocks
 from tests.support.waiting import eventually
 from tests.unit.cluster.leader.test_sessions import Bench, RecordingSession, leading
 
 
-async def dispatch(bench: Bench) -> tuple[RecordingSession, messages.ExecutionKey]:
+async def dispatch(bench: Bench) -> tuple[RecordingSession, ExecutionKey]:
     session = bench.attach()
     await bench.ask_for_a_run()
     await eventually(session.orders)
     return session, session.orders()[0].key
 
 
-async def stored_state(bench: Bench, key: messages.ExecutionKey, after: float = 1) -> ExecutionState | None:
+async def stored_state(bench: Bench, key: ExecutionKey, after: float = 1) -> ExecutionState | None:
     await asyncio.sleep(after)
     execution = await bench.history.get(*key)
     return None if execution is None else execution.state

@@ -10,11 +10,11 @@ from dkronpy.cluster.leader.sessions import SKEWED_CLOCK_INTERVAL_SECONDS, NodeC
 from dkronpy.cluster.rpc.channel import ClockOffset
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ExecutionStatus, Inventory, LeaseRequest
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.core.values.units import SECOND
 from tests.support.virtual_time import on_virtual_clocks
 
-KEY = ("job", 1, 1, "n1")
+KEY = ExecutionKey("job", 1, 1, "n1")
 MINUTE = 60 * SECOND
 
 

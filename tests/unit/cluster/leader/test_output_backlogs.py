@@ -7,7 +7,7 @@ import pytest
 
 from dkronpy.cluster.leader.output_backlogs import REPORT_LIFETIME_SECONDS, OutputBacklogs
 from dkronpy.core.model.nodes.messages import ExecutionEnded, OutputPart, OutputStored
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from dkronpy.core.planner.admission.load import MAX_WAITING_OUTPUTS
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.storage.history.contract import HistoryError
@@ -15,7 +15,7 @@ from tests.support.virtual_time import on_virtual_clocks
 from tests.unit.cluster.leader.test_endings import dispatch, stored_state
 from tests.unit.cluster.leader.test_sessions import leading
 
-OTHER_KEY = "other", 1, 1, "n1"
+OTHER_KEY = ExecutionKey("other", 1, 1, "n1")
 
 
 async def is_busy_after(bench, session, waiting, seconds=1):

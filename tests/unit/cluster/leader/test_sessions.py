@@ -37,7 +37,7 @@ from dkronpy.core.model.nodes.messages import (
 )
 from dkronpy.core.model.records import Epoch, TriggerRecord
 from dkronpy.core.model.runs.execution import ExecutionState
-from dkronpy.core.planner.step import PendingDispatch
+from dkronpy.core.planner.batch import PendingDispatch
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MILLISECOND, SECOND
 from dkronpy.storage.catalog.catalog import Catalog

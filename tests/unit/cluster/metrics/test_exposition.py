@@ -21,7 +21,7 @@ from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import JobStatistics, RunStatistics
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.planner.step import Step
+from dkronpy.core.planner.batch import Batch
 from dkronpy.storage.history.contract import HistoryError
 from tests.support.agents.metrics import FIGURES, LAST, T0, VALUES, leading, row, served
 from tests.support.storage.memory_history import MemoryHistory
@@ -151,8 +151,10 @@ async def test_nodes_drains_the_pause_and_alarms() -> None:
 async def test_an_order_that_never_arrived_counts_as_missed() -> None:
     metrics = Metrics()
     dispatched = Execution("a", T0, 1, "n1", ExecutionState.DISPATCHED)
-    metrics.record_step(Step(decided=[dispatched]))
-    metrics.record_step(Step(results=[(Execution("a", T0, 1, "n1", ExecutionState.MISSED, reason="no_target"), None)]))
+    metrics.record_batch(Batch(decided=[dispatched]))
+    metrics.record_batch(
+        Batch(results=[(Execution("a", T0, 1, "n1", ExecutionState.MISSED, reason="no_target"), None)])
+    )
     found = samples(await served(metrics))
     assert found["dkron_fires_total", frozenset({("outcome", "run"), ("reason", "")})] == 1
     assert found["dkron_fires_total", frozenset({("outcome", "missed"), ("reason", "no_target")})] == 1
@@ -169,7 +171,7 @@ def test_waiting_for_a_place_is_no_slow_dispatch() -> None:
         "b", T0, 1, "n1", ExecutionState.SUCCESS, fire=T0, started=T0 + 3 * second, finished=T0 + 4 * second
     )
     report = ExecutionEnded(slow.key, ExecutionState.SUCCESS, None, T0)
-    metrics.record_step(Step(results=[(waited, report), (slow, report)]))
+    metrics.record_batch(Batch(results=[(waited, report), (slow, report)]))
     assert metrics.registry.get_sample_value("dkron_lateness_seconds_sum") == 74
     assert metrics.registry.get_sample_value("dkron_dispatch_seconds_sum") == 4
 
@@ -178,7 +180,7 @@ async def test_the_results_of_the_newest_run_of_a_check() -> None:
     """A check that picks one of several nodes has no result on the others."""
     metrics = leading()
     assert metrics.leader_view is not None
-    metrics.leader_view.scheduler.states["job-2"] = JobState(adopted=1, status_group=T0 + 2)
+    metrics.leader_view.scheduler.states["job-2"] = JobState(adopted=1, status_run_id=T0 + 2)
     for group, node, status in (
         (T0 + 2, "n2", CheckStatus.OK),
         (T0 + 1, "n1", CheckStatus.CRITICAL),

@@ -10,12 +10,12 @@ import pytest
 from dkronpy.cluster.node.archive_requests import ArchiveRequests
 from dkronpy.cluster.node.file_transfers import FileTransfers
 from dkronpy.core.model.nodes.messages import ArchiveResponse, Dispatch, ExecutionEnded
-from dkronpy.core.model.runs.execution import Archive, ExecutionState
+from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.files import MAX_OPEN_REQUESTS, MAX_PART_BYTES, FileEntry, FilesError, encode_index
 from dkronpy.runner.archives import archive_path, inbox_path
 from dkronpy.runner.spool import spool_name
 
-KEY = ("job", 1, 1, "n1")
+KEY = ExecutionKey("job", 1, 1, "n1")
 DATA = random.Random(0).randbytes((MAX_OPEN_REQUESTS + 1) * MAX_PART_BYTES + 1)
 
 
@@ -75,7 +75,7 @@ async def test_a_killed_upload_gives_up_its_turns_only_when_the_leader_has_answe
     unanswered = await take_open_requests(node)
     node.transfers.kill_upload(KEY)
     assert (await node.results.get()).state is ExecutionState.KILLED
-    node.upload(("other", 1, 1, "n1"))
+    node.upload(ExecutionKey("other", 1, 1, "n1"))
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(node.requests.get(), 0.05)
     for request in unanswered:

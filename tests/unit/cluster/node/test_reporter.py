@@ -6,7 +6,7 @@ import pytest
 
 from dkronpy.cluster.node.reporter import MAX_OUTPUT_BYTES_IN_FLIGHT, MAX_PARTS_IN_FLIGHT, ExecutionReporter
 from dkronpy.core.model.nodes.messages import ExecutionEnded, OutputGrew, OutputPart
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 
 
 class BusyNode:
@@ -25,7 +25,9 @@ class BusyNode:
             self.parts.append(message)
 
     def end(self, job, state=ExecutionState.SUCCESS):
-        self.reporter.on_event(ExecutionEnded((job, 1, 1, "n1"), state, 1, 2, size=self.size, tail_start=self.size))
+        self.reporter.on_event(
+            ExecutionEnded(ExecutionKey(job, 1, 1, "n1"), state, 1, 2, size=self.size, tail_start=self.size)
+        )
 
     def store(self, count):
         for _ in range(count):
@@ -61,7 +63,7 @@ def test_a_new_leader_is_not_flooded_when_it_answers_repeated_results():
 def test_live_output_and_failures_take_turns_with_the_backlog():
     node = BusyNode(200)
     for job in ("live", "live2", "failed", "failed2"):
-        node.reporter.on_event(OutputGrew((job, 1, 1, "n1"), node.size))
+        node.reporter.on_event(OutputGrew(ExecutionKey(job, 1, 1, "n1"), node.size))
     node.end("failed", ExecutionState.FAILED)
     node.end("failed2", ExecutionState.FAILED)
     node.store(7)

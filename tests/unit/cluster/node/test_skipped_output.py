@@ -7,10 +7,10 @@ import pytest
 from dkronpy.cluster.node import reporter
 from dkronpy.core.model.nodes.messages import ExecutionEnded, OutputGrew, OutputPart
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from tests.support.waiting import eventually
 
-KEY = "talk", 1, 1, "n1"
+KEY = ExecutionKey("talk", 1, 1, "n1")
 LIMIT = 250_000
 HEAD = 0, MAX_HEAD_BYTES
 

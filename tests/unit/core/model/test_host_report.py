@@ -17,7 +17,7 @@ END = HostReport(7, T, "db1", started=T, finished=T + 5, exit_code=3, error="ful
 def test_the_order_of_reports_does_not_matter(reports: tuple[HostReport, ...]) -> None:
     known = HostReport(7, T)  # output came first
     for report in reports:
-        known = known.merge(msgspec.structs.replace(report, group=0, at=T + 9))
+        known = known.merge(msgspec.structs.replace(report, run_id=0, at=T + 9))
     assert known == END
 
 

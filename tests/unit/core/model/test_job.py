@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.api.base.requests import decode
-from dkronpy.cli.base.yaml_output import to_yaml
+from dkronpy.console.yaml_output import to_yaml
 from dkronpy.core.model.backup_fields import parse_counters
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy, RetryTarget, parse_job
 from dkronpy.core.model.job_state import JobState, JobStatus

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.cli.base.context import UsageError
-from dkronpy.cli.jobs.scripts import read_script
+from dkronpy.console.context import UsageError
+from dkronpy.console.scripts import read_script
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options.executors import check_executor_config
 from dkronpy.core.options.script import parse_script

@@ -9,10 +9,10 @@ from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.state.purges import MAX_EXPIRIES_PER_STEP
+from dkronpy.core.planner.state.purges import MAX_EXPIRIES_PER_BATCH
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND
@@ -50,7 +50,7 @@ def test_the_record_says_which_executions_were_reported():
 def test_an_ephemeral_job_stays_until_its_run_was_reported():
     job = Job("job", 1, schedule="@manually", executor="shell", ephemeral=True)
     found = scheduler(execution("n1"), job=job)
-    found.inbox.ended.append(ExecutionEnded(("job", 5, 1, "n1"), ExecutionState.SUCCESS, 6, 7, 0))
+    found.inbox.ended.append(ExecutionEnded(ExecutionKey("job", 5, 1, "n1"), ExecutionState.SUCCESS, 6, 7, 0))
     step = plan(found, NOW, 50)
     assert step.states["job"].spent
     assert (step.finished_ephemeral_jobs, found.finished_ephemeral_jobs()) == ([], [])
@@ -136,7 +136,7 @@ def test_the_oldest_results_of_ephemeral_jobs_go_first_after_the_configured_time
 
 def test_results_that_expired_during_an_outage_are_spread_over_steps():
     state = JobState(adopted=NOW - 60 * MINUTE, purge=NOW - 60 * MINUTE, kept=True)
-    states = {f"job{number}": state for number in range(MAX_EXPIRIES_PER_STEP + 3)}
+    states = {f"job{number}": state for number in range(MAX_EXPIRIES_PER_BATCH + 3)}
     snapshot = SchedulerSnapshot({}, states, (), {}, {}, {}, Cursor(NOW), None)
     found = SchedulerState(snapshot, epoch=1, rng=random.Random(1), now=NOW)
-    assert [len(purged(found, NOW + step)) for step in range(3)] == [MAX_EXPIRIES_PER_STEP, 3, 0]
+    assert [len(purged(found, NOW + step)) for step in range(3)] == [MAX_EXPIRIES_PER_BATCH, 3, 0]

@@ -12,10 +12,10 @@ from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
 from dkronpy.core.model.records import Cursor, TriggerRecord
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.trial import trial_name
+from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
-from dkronpy.core.planner.step import Step
 from dkronpy.core.values.units import HOUR, MINUTE
 
 NOW = 1_800_000_000_000_000_000
@@ -38,8 +38,8 @@ def leader(*trials: str, job: Job = JOB) -> SchedulerState:
     return scheduler
 
 
-def step_after(scheduler: SchedulerState, elapsed: int) -> Step:
-    return plan(scheduler, NOW + elapsed, 100) or Step(0)
+def step_after(scheduler: SchedulerState, elapsed: int) -> Batch:
+    return plan(scheduler, NOW + elapsed, 100) or Batch(0)
 
 
 def test_a_forgotten_trial_is_killed_and_purged_without_consequences() -> None:
@@ -49,10 +49,10 @@ def test_a_forgotten_trial_is_killed_and_purged_without_consequences() -> None:
     assert [kill.key for kill in step_after(scheduler, 2 * HOUR).kills] == [sent.dispatch.key]
 
     scheduler.inbox.ended.append(ExecutionEnded(sent.dispatch.key, ExecutionState.SUCCESS, NOW, NOW + 2 * HOUR))
-    step = step_after(scheduler, 2 * HOUR)
-    assert (step.states, step.triggers, step.dispatches) == ({}, {}, [])
+    batch = step_after(scheduler, 2 * HOUR)
+    assert (batch.states, batch.triggers, batch.dispatches) == ({}, {}, [])
 
-    scheduler.inbox.archived.append(step.results[0][0])
+    scheduler.inbox.archived.append(batch.results[0][0])
     assert not step_after(scheduler, 2 * HOUR + 9 * MINUTE).purge
     purges = step_after(scheduler, 2 * HOUR + 10 * MINUTE).purge
     assert [name for name, _ in purges] == [NAME]
@@ -68,13 +68,13 @@ def test_a_dispatch_that_its_node_never_got_is_sent_again() -> None:
 
 
 def test_a_trial_needs_a_place_in_its_group() -> None:
-    step = step_after(leader(NAME, trial_name("a", "2")), 0)
-    assert (len(step.dispatches), step.results[0][0].reason) == (1, Reason.GROUP_FULL)
+    batch = step_after(leader(NAME, trial_name("a", "2")), 0)
+    assert (len(batch.dispatches), batch.results[0][0].reason) == (1, Reason.GROUP_FULL)
 
 
 def test_an_old_request_does_not_run() -> None:
-    step = step_after(leader(NAME), HOUR)
-    assert (step.dispatches, step.results[0][0].state) == ([], ExecutionState.SKIPPED)
+    batch = step_after(leader(NAME), HOUR)
+    assert (batch.dispatches, batch.results[0][0].state) == ([], ExecutionState.SKIPPED)
 
 
 ALONE = msgspec.structs.replace(JOB, concurrency=Concurrency.FORBID, concurrency_groups=())
@@ -91,5 +91,5 @@ def test_a_job_that_may_not_overlap_waits_for_its_trial(kind: Trigger) -> None:
 
 
 def test_two_trials_of_such_a_job_do_not_overlap() -> None:
-    step = step_after(leader(NAME, trial_name("a", "2"), job=ALONE), 0)
-    assert (len(step.dispatches), [result.reason for result, _ in step.results]) == (1, [Reason.OVERLAP])
+    batch = step_after(leader(NAME, trial_name("a", "2"), job=ALONE), 0)
+    assert (len(batch.dispatches), [result.reason for result, _ in batch.results]) == (1, [Reason.OVERLAP])

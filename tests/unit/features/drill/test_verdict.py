@@ -16,7 +16,7 @@ FIRE = 100 * SECOND
 
 
 def ran(node: str = "s1", *, fire: int = FIRE, after: float = 0.01, **fields: Any) -> Execution:
-    fields = {"group": fire, "attempt": 1, "state": ExecutionState.SUCCESS} | fields
+    fields = {"run_id": fire, "attempt": 1, "state": ExecutionState.SUCCESS} | fields
     return Execution("a", node=node, fire=fire, started=fire + int(after * SECOND), **fields)
 
 
@@ -32,7 +32,7 @@ def told(*executions: Execution, job: Job = ONE_NODE, noted: Sequence[str] = ())
 def test_one_start_on_time_is_no_finding() -> None:
     assert told(ran(), noted=["s1"]) == []
     assert told(ran(state=ExecutionState.FAILED), ran(attempt=2, after=5)) == []
-    assert told(ran(), ran(group=FIRE + 1, trigger=Trigger.BACKFILL)) == []
+    assert told(ran(), ran(run_id=FIRE + 1, trigger=Trigger.BACKFILL)) == []
     assert told(ran("s1"), ran("s2"), job=EVERY_NODE) == []
 
 
@@ -50,7 +50,7 @@ def test_the_ledger_shows_a_second_start_that_the_history_hides(noted: list[str]
 def test_the_history_shows_a_second_start_under_another_key() -> None:
     twice = [("twice", "started on s1, s2", False)]
     assert told(ran("s1"), ran("s2")) == twice
-    assert told(ran("s1"), ran("s2", group=FIRE + 1), job=EVERY_NODE) == twice
+    assert told(ran("s1"), ran("s2", run_id=FIRE + 1), job=EVERY_NODE) == twice
 
 
 def test_a_fire_that_has_not_started_is_missed_but_still_open() -> None:

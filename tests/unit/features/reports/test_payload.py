@@ -74,7 +74,7 @@ def test_the_output_of_a_failure_begins_with_its_reason(error, line):
 
 
 def test_the_text_of_a_report():
-    failed = Execution("backup", ENDED.group, 1, "n2", ExecutionState.FAILED, started=10**9, finished=3 * 10**9)
+    failed = Execution("backup", ENDED.run_id, 1, "n2", ExecutionState.FAILED, started=10**9, finished=3 * 10**9)
     body, _ = render("{{.Report}}", {}, URL, DkronReport(ENDED, "done\n", [ENDED, failed], "s1"))
     assert body.decode() == (
         "Executed: backup\n"

@@ -75,7 +75,7 @@ def test_a_join_follows_the_last_parent_and_a_rerun_its_request():
 def test_another_leader_records_what_the_process_was_told_and_samples_alike(monkeypatch):
     monkeypatch.setenv("OTEL_TRACES_SAMPLER", "parentbased_traceidratio")
     monkeypatch.setenv("OTEL_TRACES_SAMPLER_ARG", "0.5")
-    runs = [replace(RAN, group=group) for group in range(20)]
+    runs = [replace(RAN, run_id=group) for group in range(20)]
     told = [new_tracer().traceparent(run, 1, run.id) for run in runs]
     recorded = [traceparent(span.context) for run in runs for span in spans_of(run) if span.name == "attempt 1"]
     assert recorded == [each for each in told if each.endswith("-01")]

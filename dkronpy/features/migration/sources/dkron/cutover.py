@@ -77,7 +77,7 @@ def _has_unstored_run(old_job: Json, past: PastRuns, now: TimeNs) -> bool:
     """Whether Dkron has just begun a run that it has not stored yet. Dkron advances the job's `next` time first."""
     due = read_time_field(old_job, "next")
     schedule = _parse_old_schedule(old_job, now)
-    after = max(past.newest_group, now - _STORE_LAG_NS)
+    after = max(past.newest_run_id, now - _STORE_LAG_NS)
     if isinstance(schedule, IntervalSchedule):
         return due - schedule.interval > after
     fire = None if schedule is None else schedule.next(after)
@@ -131,12 +131,12 @@ class DkronCutover:
         past = self._cluster.read_runs(old_job, now - _STORE_LAG_NS)
         aligned_at = _earliest_aligned_time(job, old_job, active=self._active, decided=now, now=now)
         if not (self._active or is_dkronpy_job(old_job)):
-            aligned_at = max(aligned_at, _to_own_fire(readable_schedule(job), past.newest_group))
+            aligned_at = max(aligned_at, _to_own_fire(readable_schedule(job), past.newest_run_id))
         if aligned_at > now + _MAX_WAIT_NS:
             return CutoverResult(job.name, waiting=_describe_interval_wait(aligned_at))
         if not self._active and (self._loses_retries(old_job) or self._forbids_overlap(job, old_job)):
             for name, runs in self._runs_with_dependents(old_job, past):
-                if any(each.run.running and each.group < now - _MAX_WAIT_NS for each in runs.runs):
+                if any(each.run.running and each.run_id < now - _MAX_WAIT_NS for each in runs.runs):
                     return CutoverResult(job.name, waiting=f"a run of {name} is in flight there")
         return CutoverResult(job.name)
 
@@ -264,7 +264,7 @@ def _after_last_run(job: Job, old_job: Json, past: PastRuns) -> TimeNs:
     if is_dkronpy_job(old_job):  # its leader may have started a fire before it saw the edit
         last = max([*past.waiting, *(each.run.fire or 0 for each in past.runs)], default=0)
     else:
-        last = _to_own_fire(readable_schedule(job), past.newest_group)
+        last = _to_own_fire(readable_schedule(job), past.newest_run_id)
     if job.concurrency is Concurrency.FORBID:
         return max([last, *(each.run.finished or 0 for each in past.runs)])
     return last
@@ -276,7 +276,7 @@ def _before_first_run(job: Job, past: PastRuns, switched: TimeNs, changed: TimeN
     earliest = max(switched, _to_own_fire(schedule, switched))
     if schedule is None or past.since > switched:  # Dkron no longer has the first run
         return earliest
-    first = next((each.group for each in past.runs if each.group > switched), None)
+    first = next((each.run_id for each in past.runs if each.run_id > switched), None)
     if first is None:
         step = schedule.interval if isinstance(schedule, IntervalSchedule) else SECOND
         return max(earliest, _to_own_fire(schedule, changed + SECOND) - step)

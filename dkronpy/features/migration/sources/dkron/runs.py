@@ -1,6 +1,6 @@
 """Groups the executions that Dkron or another dkronpy cluster reports into runs, for comparison with this cluster.
 
-An execution is one attempt on one node. The executions of a run share a `group`: the time at which the run began."""
+An execution is one attempt on one node. The executions of a run share a `run_id`: the time at which the run began."""
 
 import base64
 import re
@@ -28,7 +28,7 @@ _OUTPUT_REPLACING_PROCESSORS: Final = ("log", "files", "syslog", "fluent")
 class NodeRun(NamedTuple):
     """A run on one node, with the number of its attempts."""
 
-    group: TimeNs
+    run_id: TimeNs
     attempts: int
     run: OldRun
 
@@ -43,8 +43,8 @@ class PastRuns(NamedTuple):
     """The groups of the runs that are still to start."""
 
     @property
-    def newest_group(self) -> TimeNs:
-        return self.runs[-1].group if self.runs else 0
+    def newest_run_id(self) -> TimeNs:
+        return self.runs[-1].run_id if self.runs else 0
 
 
 def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bool | None = None) -> PastRuns:
@@ -66,7 +66,7 @@ def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bo
             attempts.setdefault((record["group"], record.get("node_name") or ""), []).append(record)
     runs: list[NodeRun] = []
     waiting: list[int] = []
-    for (group, node), run_attempts in attempts.items():
+    for (run_id, node), run_attempts in attempts.items():
         first = run_attempts[0]
         last = run_attempts[-1]
         started = read_time_field(first, "started_at")
@@ -75,10 +75,10 @@ def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bo
             running = not ExecutionState(last["state"]).is_final
             result = (last.get("exit_code"), last.get("output"))
         else:
-            running = not finished and (group == records[-1]["group"] or now - group < _ORPHAN_AGE_NS)
+            running = not finished and (run_id == records[-1]["group"] or now - run_id < _ORPHAN_AGE_NS)
             result = _parse_result(last, job)
         if running and not started:
-            waiting.append(group)
+            waiting.append(run_id)
         if not started or first.get("attempt") != 1:
             continue
         exit_code, output = result if finished else (None, None)
@@ -92,7 +92,7 @@ def collect_runs(executions: Sequence[Json], job: Json, *, now: TimeNs, more: bo
             output=None if output is None else str(output)[-OUTPUT_TAIL_CHARS:],
             running=running,
         )
-        runs.append(NodeRun(group, len(run_attempts), run))
+        runs.append(NodeRun(run_id, len(run_attempts), run))
     return PastRuns(tuple(runs), since, tuple(waiting))
 
 

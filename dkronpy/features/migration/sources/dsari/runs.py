@@ -184,11 +184,11 @@ RunTimes = tuple[TimeNs, TimeNs, TimeNs]
 
 
 class DsariRun(NamedTuple):
-    """A run of dsari, due at `fire`. `group` is its number in dkronpy: `fire`, increased if runs share that time."""
+    """A run of dsari, due at `fire`. `run_id` is its number in dkronpy: `fire`, increased if runs share that time."""
 
     job: str
     id: str
-    group: int
+    run_id: int
     fire: TimeNs
     started: TimeNs
     finished: TimeNs

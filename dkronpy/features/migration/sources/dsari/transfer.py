@@ -125,7 +125,7 @@ def build_execution_uploads(run: DsariRun, data_dir: Path | None) -> Iterator[Js
 def convert_run(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
     """Return the execution without its output, and a message for each field that is dropped because it is invalid."""
     document: Json = {
-        "group": run.group,
+        "group": run.run_id,
         "attempt": 1,
         "node_name": IMPORTED_NODE_NAME,
         "success": run.exit_code == 0,
@@ -272,7 +272,7 @@ def transfer_runs(client: Client, job: str, runs: Iterable[DsariRun], data_dir: 
 
     def uploads() -> Iterator[Json]:
         for run in _runs_to_send(runs, imported):
-            sent.add(run.group)
+            sent.add(run.run_id)
             try:
                 yield from build_execution_uploads(run, data_dir)
             except DsariOutputError as error:
@@ -298,7 +298,7 @@ def _runs_to_send(runs: Iterable[DsariRun], imported: Mapping[int, int | None]) 
     last: deque[tuple[DsariRun, int]] = deque()
     total = 0
     for run in runs:
-        if (size := imported.get(run.group)) is None:
+        if (size := imported.get(run.run_id)) is None:
             yield from (earlier for earlier, _ in last)
             last.clear()
             total = 0

@@ -272,7 +272,7 @@ async def test_output_that_does_not_fit_fails_alone(path: Path) -> None:
             return_exceptions=True,
         )
         assert [type(result) for result in results] == [type(None), HistoryFullError, type(None)]
-        assert [e.group - T0 for e in (await history.query(ExecutionQuery())).executions] == [3, 1, 0]
+        assert [e.run_id - T0 for e in (await history.query(ExecutionQuery())).executions] == [3, 1, 0]
         connection.execute("PRAGMA max_page_count = 1000000")
         await history.write([ran("a", T0 + 2)], [chunk])
         assert (await history.read_output(*run.key)).size == 200_000
@@ -319,7 +319,7 @@ async def test_a_history_that_does_not_grow_leaves_room_on_a_nearly_full_disk(sm
         for number in range(100):
             run = ran("a", T0 + number)
             await history.write([run], [piece(run, 0, bytes(20_000))])
-            await history.delete("a", until=run.group)
+            await history.delete("a", until=run.run_id)
         assert shutil.disk_usage(small_disk).free > 1 << 20
 
 
@@ -364,6 +364,6 @@ async def test_kill_loses_no_acknowledged_writes(path: Path, seconds: float) -> 
     async with sqlite(path) as history:
         for number in range(8):
             page = await history.query(ExecutionQuery(job=f"job{number}"), limit=100_000)
-            stored = {e.group for e in page.executions}
+            stored = {e.run_id for e in page.executions}
             assert stored >= {group for client, group in answered if client == number}
             assert stored == set(range(1, len(stored) + 1))

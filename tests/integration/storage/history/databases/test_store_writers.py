@@ -141,7 +141,7 @@ async def test_a_server_sees_records_merged_by_another() -> None:
         await one.write(fires, [])
         assert not await one.prune(RetentionPolicy(3), now=T0)
         await other.write(fires, [])
-        assert [(e.group - T0, e.count) for e in await everything(one) if e.job == "a"] == [
+        assert [(e.run_id - T0, e.count) for e in await everything(one) if e.job == "a"] == [
             (7, 1),
             (6, 1),
             (5, 1),
@@ -167,7 +167,7 @@ async def test_recovers_from_a_failure_of_any_commit(at: int, fault: Fault) -> N
         failures = [*await repeat(lambda: history.write([*runs, *fires], output)), *await repeat(prune)]
         assert [type(error) for error in failures] == [HistoryFullError if fault is Fault.FULL else HistoryError]
         found = await everything(history)
-        assert [e.group - T0 for e in found] == [*range(111, 105, -1), 100, *range(29, 23, -1)]
+        assert [e.run_id - T0 for e in found] == [*range(111, 105, -1), 100, *range(29, 23, -1)]
         assert found[6].count == 6
         assert await history.daily_counts(1, today=TODAY) == [DayCount(TODAY, 30, 0)]
         assert await history.count(ExecutionQuery()) == len(found)
@@ -304,7 +304,7 @@ async def test_etcd_is_killed_under_load(tmp_path: Path) -> None:
         assert await one.count(ExecutionQuery()) == written
         assert await one.daily_counts(1, today=TODAY) == [DayCount(TODAY, written, 0)]
         found = (await one.query(ExecutionQuery(), limit=100_000)).executions
-        assert [e.group - T0 for e in found] == list(range(written))[::-1]
+        assert [e.run_id - T0 for e in found] == list(range(written))[::-1]
         outputs = await one.read_tails([e.key for e in found], tail=9)
         assert {output.data for output in outputs.values()} == {b"text"}
         for history, store in zip((one, other), stores, strict=True):

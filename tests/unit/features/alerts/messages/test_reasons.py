@@ -74,7 +74,7 @@ async def test_each_job_of_a_list_has_its_line(world: World) -> None:
 
 def blocked(**fields: Any) -> NotificationSubject:
     outage = {"problem": OutageKind.MISSED, "detail": "it waits for load, which has failed", "blocked_by": "load"}
-    return failed("x", group=0, last=0, **outage | fields)
+    return failed("x", run_id=0, last=0, **outage | fields)
 
 
 async def test_a_blocked_job_points_at_the_job_above(world: World) -> None:

@@ -56,7 +56,7 @@ async def test_a_reminder_describes_the_run_that_hangs() -> None:
     hanging = await world.ran("x", DUE - DAY, state=ExecutionState.RUNNING, finished=None)
     world.mirror.executions["x"] = {hanging.key: Versioned(hanging, 1)}
     await world.ran("x", state=ExecutionState.SKIPPED, reason=Reason.OVERLAP, **NEVER_RAN)
-    assert await world.title(failed("x", problem=OutageKind.LONG, group=DUE - DAY), reminder=True) == (
+    assert await world.title(failed("x", problem=OutageKind.LONG, run_id=DUE - DAY), reminder=True) == (
         "x has been running too long on db1: 1d so far"
     )
 

@@ -12,6 +12,7 @@ from dkronpy.cluster.node.reachability import PortReport
 from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.planner.placement.start_failures import FAILED_STARTS_THRESHOLD, StartFailures
 from dkronpy.features.alerts.kinds import ALARMS
 from dkronpy.features.alerts.model.notification import Alarm
@@ -124,7 +125,7 @@ def test_failed_starts_end_with_the_full_disk_that_caused_them(tmp_path: Path) -
     watchdog = world.watchdog(tmp_path)
     for _ in range(FAILED_STARTS_THRESHOLD):
         world.starts.note_declined(
-            ExecutionEnded(("job", 1, 1, "a1"), cast(Any, None), None, 1, error="no space left"), 1
+            ExecutionEnded(ExecutionKey("job", 1, 1, "a1"), cast(Any, None), None, 1, error="no space left"), 1
         )
     assert {name: fault.alarm_after_seconds for name, fault in watchdog._node_faults().items()} == {
         "disk/a1": 0,

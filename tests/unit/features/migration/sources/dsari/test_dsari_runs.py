@@ -36,7 +36,7 @@ def test_come_in_the_order_in_which_they_ended() -> None:
     runs = read(row("c", 5, 6, 9), row("b", 5, 7, 8), row("a", 5, 7, 8), row("d", 4, 4, 10))
     assert [run.id for run in runs] == ["a", "b", "c", "d"]
     second = 10**9
-    assert [run.group for run in runs] == [5 * second, 5 * second + 1, 5 * second + 2, 4 * second]
+    assert [run.run_id for run in runs] == [5 * second, 5 * second + 1, 5 * second + 2, 4 * second]
 
 
 def test_repeated_hour_is_read_so_that_runs_are_short() -> None:

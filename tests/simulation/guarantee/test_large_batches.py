@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from dkronpy.cluster.leader.step_size import BASE_CHANGES
+from dkronpy.cluster.leader.batch_size import BASE_CHANGES
 from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.values.fields import MAX_NAME_CHARS
 from dkronpy.core.values.times import format_rfc3339
@@ -63,7 +63,7 @@ async def test_steps_grow_during_a_burst(seed: int, monkeypatch) -> None:
 @on_virtual_clocks
 async def test_the_largest_steps_fit_into_the_store(seed: int, monkeypatch) -> None:
     """A burst is over before the steps have grown to the store's limit, so they start there."""
-    monkeypatch.setattr("dkronpy.cluster.leader.leader.next_step_size", lambda *_: SqliteStore.max_parts)
+    monkeypatch.setattr("dkronpy.cluster.leader.leader.next_batch_size", lambda *_: SqliteStore.max_parts)
     commits = await run_burst(seed, faults_above=3 * BASE_CHANGES)
     assert max(map(len, commits)) > 3 * BASE_CHANGES
     assert max(sum(map(operation_bytes, operations)) for operations in commits) > MAX_COMMIT_BYTES

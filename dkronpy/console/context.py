@@ -11,10 +11,10 @@ from enum import IntEnum
 from functools import cached_property
 from typing import Final, NamedTuple, Self
 
-from dkronpy.cli.base.output import Output, OutputFormat, sanitize
-from dkronpy.cli.base.terminal import format_time
 from dkronpy.client import DEFAULT_URL, Client
 from dkronpy.client.values import Certificates, certificates
+from dkronpy.console.output import Output, OutputFormat, sanitize
+from dkronpy.console.terminal import format_time
 from dkronpy.util.plain_text import keep_only_colours
 
 CLIENT_FILE_NAME: Final = "client.json"

@@ -5,8 +5,8 @@ import os
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.base.context import CommandContext, ExitCode, UsageError
-from dkronpy.cli.base.parser import CommandHandler, CommandParser
+from dkronpy.console.context import CommandContext, ExitCode, UsageError
+from dkronpy.console.parser import CommandHandler, CommandParser
 
 if TYPE_CHECKING:
     from dkronpy.cluster.config import LoadedSettings, SettingsError

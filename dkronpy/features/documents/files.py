@@ -7,16 +7,16 @@ from collections.abc import Iterator, Sequence, Set
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
-from dkronpy.cli.base.context import CommandContext, UsageError, as_usage_error
-from dkronpy.cli.base.terminal import ProgressLine
-from dkronpy.cli.jobs.scripts import embed_script, find_local_file
 from dkronpy.client import Job, NotFound
+from dkronpy.console.context import CommandContext, UsageError, as_usage_error
+from dkronpy.console.scripts import embed_script, find_local_file
+from dkronpy.console.terminal import ProgressLine
 from dkronpy.core.options.script_fields import expand_script
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
-    from dkronpy.cli.jobs.apply.kinds import PlannedChange
     from dkronpy.client.short_form import FileJob, Path
+    from dkronpy.features.documents.kinds import PlannedChange
     from dkronpy.util.files.lines import Lines
 
 _NON_JOB_KINDS: Final = ("group", "calendar", "channel", "role", "settings")
@@ -51,7 +51,7 @@ class FileObject(NamedTuple):
 def read_files(context: CommandContext, names: Sequence[str], *, strict: bool = False) -> list[FileObject]:
     """Return the objects in these files and directories. Jobs are in the long form, with the scripts that they name.
     Raises CommandError, with `strict` also for a warning."""
-    from dkronpy.cli.base.files import list_document_files
+    from dkronpy.console.files import list_document_files
 
     files = [file for name in names for file in list_document_files(name)]
     problems: list[str] = []
@@ -82,7 +82,7 @@ def _with_script(context: CommandContext, document: FileObject, folder: str, *, 
 def _read_file(name: str, problems: list[str]) -> Iterator[FileObject]:
     """Yield the objects in a file, and append mistakes in the short form to `problems`. Raises CommandError if the
     file is unreadable, or for example a crontab."""
-    from dkronpy.cli.base.files import display_name, read_input_file
+    from dkronpy.console.files import display_name, read_input_file
     from dkronpy.util.files.documents import parse_documents
     from dkronpy.util.files.kinds import kind_of_document, kind_of_text
     from dkronpy.util.files.lines import Lines
@@ -194,7 +194,7 @@ def split_documents(
         elif kind == "job":
             jobs.append(document._replace(value={key: data[key] for key in data if key != "kind"}))
         else:
-            from dkronpy.cli.jobs.apply.kinds import plan_change
+            from dkronpy.features.documents.kinds import plan_change
             from dkronpy.util.files.documents import FileDocument
 
             place = document.position

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import sanitize
 from dkronpy.client import ClientError, NotFound
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import sanitize
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution

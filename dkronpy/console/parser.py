@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from functools import cache
 from typing import Any, Final
 
-from dkronpy.cli.base.context import CommandContext
-from dkronpy.cli.base.output import Output, OutputFormat
-from dkronpy.cli.base.terminal import parse_user_time
+from dkronpy.console.context import CommandContext
+from dkronpy.console.output import Output, OutputFormat
+from dkronpy.console.terminal import parse_user_time
 
 type CommandHandler = Callable[[CommandContext, argparse.Namespace], int | None]
 """The function that carries out a command. It returns an exit code, or None for success."""
@@ -106,7 +106,7 @@ class CommandParser(argparse.ArgumentParser):
             self._is_intermixing = False
 
     def format_help(self) -> str:
-        from dkronpy.cli.base import hints
+        from dkronpy.console import hints
 
         lines = [f"{self.summary[:1].upper()}{self.summary[1:]}.", "", *self.details.splitlines()]
         text = "\n".join(textwrap.fill(line, 80) if len(line) > 80 else line for line in lines).strip()
@@ -134,7 +134,7 @@ class CommandParser(argparse.ArgumentParser):
 
     def explain_unknown_word(self, word: str) -> str:
         """Return the error message for an unknown option or command, with a suggestion if there is a similar one."""
-        from dkronpy.cli.base import hints
+        from dkronpy.console import hints
 
         if word.startswith("-"):
             word = word.partition("=")[0]

@@ -3,8 +3,8 @@
 import os
 from typing import Any, Final
 
-from dkronpy.cli.base.context import UsageError
-from dkronpy.cli.base.files import display_name, read_data
+from dkronpy.console.context import UsageError
+from dkronpy.console.files import display_name, read_data
 from dkronpy.core.options.script_fields import expand_script, is_file_name
 from dkronpy.util.files.text import FormatError, decode_text
 

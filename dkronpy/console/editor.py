@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
 
-from dkronpy.cli.base.context import CommandContext, CommandError, UsageError, as_usage_error
-from dkronpy.cli.base.files import read_input_file
+from dkronpy.console.context import CommandContext, CommandError, UsageError, as_usage_error
+from dkronpy.console.files import read_input_file
 
 
 class EditedFile:

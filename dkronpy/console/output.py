@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from dkronpy.cli.base.terminal import Terminal, measure_width, shorten_text, wrap_text
+from dkronpy.console.terminal import Terminal, measure_width, shorten_text, wrap_text
 from dkronpy.util.plain_text import keep_only_colours
 
 _CONTROL_CHARACTER_PATTERN = r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]"
@@ -200,7 +200,7 @@ class Output:
             # JSON allows these control characters as they are, but terminals obey them.
             self.write_utf8(re.sub(r"[\x7f-\x9f]", lambda match: f"\\u{ord(match[0]):04x}", text) + "\n")
         else:
-            from dkronpy.cli.base.yaml_output import to_yaml
+            from dkronpy.console.yaml_output import to_yaml
 
             self.write_utf8(to_yaml(data))
 

@@ -1,11 +1,10 @@
-"""The planner's input (`Inbox`) and its output (`Step`), a set of decisions that the leader commits at once.
-
-A run's `group` is its id within the job."""
+"""The planner's input (`Inbox`) and its output (`Batch`), the decisions that the leader commits at once."""
 
 import math
 from collections import deque
 from collections.abc import Mapping, MutableMapping
 from dataclasses import dataclass, field
+from enum import IntEnum
 from typing import Any, Final
 
 import msgspec
@@ -16,13 +15,20 @@ from dkronpy.core.model.nodes.messages import (
     Dispatch,
     DispatchRejected,
     ExecutionEnded,
-    ExecutionKey,
     ExecutionStarted,
     Inventory,
     KillExecution,
 )
 from dkronpy.core.model.records import ApprovalAnswer, Backfill, Cursor, RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import (
+    Execution,
+    ExecutionKey,
+    ExecutionState,
+    Obstacle,
+    Reason,
+    Trigger,
+    TriggerOrigin,
+)
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.units import MILLISECOND, SECOND, DurationNs, TimeNs
@@ -43,13 +49,13 @@ class Inbox:
     states: deque[tuple[str, JobState]] = field(default_factory=deque)
     """The counters of jobs that were restored from a backup."""
     triggers: deque[tuple[str, int, TriggerRecord]] = field(default_factory=deque)
-    """Triggers as (job, group, record)."""
+    """Triggers as (job, run_id, record)."""
     reports: deque[tuple[str, str, HostReport]] = field(default_factory=deque)
     """Hosts' reports about external runs, as (job, id of the run, report)."""
     kills: deque[tuple[ExecutionKey, str]] = field(default_factory=deque)
     """Executions to end, and who asked for that."""
     answers: deque[tuple[str, int, ApprovalAnswer]] = field(default_factory=deque)
-    """Answers to runs that wait for approval, as (job, group, answer)."""
+    """Answers to runs that wait for approval, as (job, run_id, answer)."""
     backfills: deque[tuple[str, Backfill | None]] = field(default_factory=deque)
     """Each job's current backfill, or None if it was deleted."""
 
@@ -95,7 +101,7 @@ class Decision(msgspec.Struct, frozen=True):
     trigger: Trigger = Trigger.SCHEDULE
     reason: Reason | None = None
     obstacle: Obstacle | None = None
-    group: int | None = None
+    run_id: int | None = None
     """The run's id. With None, it is the first unused number from `fire` on."""
     env: dict[str, str] = {}
     """The environment that the schedule or the trigger adds."""
@@ -107,10 +113,10 @@ class Decision(msgspec.Struct, frozen=True):
     """The number of fires that this decision is for."""
 
 
-MAX_STEP_BYTES: Final = 60_000
-"""A step with this many bytes takes no further decision. One decision adds at most a large run, the states of its job
-and its dependents, and a few small records. So every step fits into the 350 kB that every store accepts."""
-MAX_TICKETS_PER_STEP: Final = 5000
+MAX_BATCH_BYTES: Final = 60_000
+"""A batch with this many bytes takes no further decision. One decision adds at most a large run, the states of its job
+and its dependents, and a few small records. So every batch fits into the 350 kB that every store accepts."""
+MAX_TICKETS_PER_BATCH: Final = 5000
 """Work on the fair queue may change no record, but planning blocks the event loop."""
 _BYTES_PER_CHANGE: Final = 1000
 """A store that accepts more changes than others also accepts this many more bytes for each."""
@@ -120,9 +126,21 @@ _KEY_BYTES: Final = 150
 _encode: Final = msgspec.json.Encoder().encode
 
 
-def max_step_bytes(max_changes: int) -> int:
-    """Return the size at which a step is full, for a store that takes this number of changes."""
-    return max(MAX_STEP_BYTES, _BYTES_PER_CHANGE * max_changes)
+def max_batch_bytes(max_changes: int) -> int:
+    """Return the size at which a batch is full, for a store that takes this number of changes."""
+    return max(MAX_BATCH_BYTES, _BYTES_PER_CHANGE * max_changes)
+
+
+class Cost(IntEnum):
+    """How many records a kind of decision usually changes."""
+
+    RECORD = 1
+    RUN = 2
+    """A run and the state of its job."""
+    REQUEST = 3
+    """These, and the request, edit or trigger that has caused the decision."""
+    RESULT = 4
+    """These, and a record that follows from the run's end."""
 
 
 class PendingDispatch(msgspec.Struct, frozen=True, gc=False):
@@ -133,17 +151,17 @@ class PendingDispatch(msgspec.Struct, frozen=True, gc=False):
 
 
 @dataclass(slots=True)
-class Step:
-    """The records to write (None deletes one), and the actions that follow the commit. One plan fills the step, up to
-    `max_changes` records and `max_bytes`. After that, the step is only read.
+class Batch:
+    """The records to write (None deletes one), and the actions that follow the commit. One plan fills the batch, up to
+    `max_changes` records and `max_bytes`. After that, the batch is only read.
 
     The records overwrite those in the store. That is safe because only the leader writes them, in a commit that is
     conditional on the revision of its `cursor` record."""
 
     max_changes: int = 0
-    max_bytes: int = MAX_STEP_BYTES
+    max_bytes: int = MAX_BATCH_BYTES
     max_run_bytes: float = math.inf
-    """The results and dispatches of runs with larger records have to wait for another step."""
+    """The results and dispatches of runs with larger records have to wait for another batch."""
     runs: dict[tuple[str, int], RunRecord | None] = field(default_factory=dict)
     states: dict[str, JobState | None] = field(default_factory=dict)
     triggers: dict[tuple[str, int], TriggerRecord | None] = field(default_factory=dict)
@@ -161,13 +179,13 @@ class Step:
     late_reports: list[ExecutionEnded] = field(default_factory=list)
     """Reports on executions that have left the store, or have gone to another node."""
     decided: list[Execution] = field(default_factory=list)
-    """Fires and triggers that this step decides, as one execution of each run, for the metrics."""
+    """Fires and triggers that this batch decides, as one execution of each run, for the metrics."""
     finished_ephemeral_jobs: list[str] = field(default_factory=list)
     """Ephemeral jobs that have succeeded and are to be deleted."""
     purge: list[tuple[str, TimeNs]] = field(default_factory=list)
     """Deleted jobs whose history, edits and links are to be deleted up to a time."""
     former_states: dict[str, JobState] = field(default_factory=dict)
-    """What the changed states were before this step."""
+    """What the changed states were before this batch."""
     _runs: dict[tuple[str, int], Run | None] = field(default_factory=dict)
     """The changed runs, from which `finalize` makes their records."""
     _sizes: dict[object, int] = field(default_factory=dict)
@@ -177,7 +195,7 @@ class Step:
     """One decision may change a state several times, so it is only encoded when its size is needed."""
     _encoded_states: dict[str, bytes] = field(default_factory=dict)
     _filled_by: Any = None
-    """The key of the record with which the step reached `max_bytes`."""
+    """The key of the record with which the batch reached `max_bytes`."""
 
     @property
     def changes(self) -> int:
@@ -189,40 +207,41 @@ class Step:
         has_messages = self.dispatches or self.kills or self.results or self.repeated_results or self.late_reports
         return not (self.changes or self.cursor or has_messages or self.finished_ephemeral_jobs or self.purge)
 
-    # Callers ask for as many changes as their decision usually makes: the run, the job's state, a handled request, …
     def has_room(self, changes: int, run: Run | None = None) -> bool:
-        """Return whether the step can take a decision that changes this number of records. The byte limit does not
-        apply to the `run` that has filled the step, because a run's record has a limit of its own."""
+        """Return whether the batch can take a decision that changes this number of records. The byte limit does not
+        apply to the `run` that has filled the batch, because a run's record has a limit of its own."""
         count = self.changes
         if count + changes > self.max_changes or (run is not None and run.size > self.max_run_bytes):
             return False
         if self._unmeasured_states:
             self._measure_states()
         filled = self._size + _KEY_BYTES * count >= self.max_bytes
-        return not filled or (run is not None and (run.job, run.group) == self._filled_by)
+        return not filled or (run is not None and (run.job, run.run_id) == self._filled_by)
 
     @property
     def is_closed(self) -> bool:
-        """Whether the step has no room for any result, not even for a further one of the run that has filled it."""
+        """Whether the batch has no room for any result, not even for a further one of the run that has filled it."""
         run = self._runs.get(self._filled_by)
-        return not (self.has_room(4) or (run is not None and not run.is_complete and self.has_room(4, run)))
+        return not (
+            self.has_room(Cost.RESULT) or (run is not None and not run.is_complete and self.has_room(Cost.RESULT, run))
+        )
 
     def put_run(self, run: Run) -> None:
         """Mark the run as changed. Its record is made in `finalize`, so it includes later changes."""
-        key = (run.job, run.group)
+        key = (run.job, run.run_id)
         self._track_size(key, run.size)
         self._runs[key] = run
 
-    def drop_run(self, job: str, group: int) -> None:
-        self._runs[job, group] = None
+    def drop_run(self, job: str, run_id: int) -> None:
+        self._runs[job, run_id] = None
 
     def put_state(self, name: str, state: JobState) -> None:
         self.states[name] = state
         self._unmeasured_states[name] = state
 
-    def put_trigger(self, name: str, group: int, trigger: TriggerRecord) -> None:
-        self._track_size((name, group, ""), len(_encode(trigger)))
-        self.triggers[name, group] = trigger
+    def put_trigger(self, name: str, run_id: int, trigger: TriggerRecord) -> None:
+        self._track_size((name, run_id, ""), len(_encode(trigger)))
+        self.triggers[name, run_id] = trigger
 
     def put(self, kind: str, id: str, record: object | None) -> None:
         """Write a record of any other kind, or with None delete it."""
@@ -257,7 +276,7 @@ class Step:
             self._filled_by = key
 
     def set_state(self, states: MutableMapping[str, JobState], name: str, state: JobState) -> None:
-        """Change the job's state both in the scheduler's `states` and in this step."""
+        """Change the job's state both in the scheduler's `states` and in this batch."""
         if name not in self.former_states:
             self.former_states[name] = states.get(name, EMPTY_STATE)
         states[name] = state

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from dkronpy.cli.base.context import UsageError
+from dkronpy.console.context import UsageError
 from dkronpy.util.files.text import STANDARD_INPUT, decode_text, read_bytes
 
 _DOCUMENT_SUFFIXES: Final = (".yml", ".yaml", ".json")
