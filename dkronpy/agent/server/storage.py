@@ -73,7 +73,6 @@ class ServerStorage:
                 output_limit=limit,
                 peer_addresses=embedded.rpc_addresses,
                 keys=gossip.keys,
-                has_old_peers=embedded.has_old_peers,
             )
         self.history: History = self._replicated_history or make_history(
             initial, self.store, landmark=keys.epoch(), output_limit=limit

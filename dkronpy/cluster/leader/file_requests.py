@@ -4,13 +4,12 @@ A node only gets at the files of the executions that it was given, and of their 
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
 from typing import Final
 
 from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.sessions import NodeSession
 from dkronpy.core.model.job import Job, tried_definition
-from dkronpy.core.model.nodes.messages import ArchiveRequest, ArchiveResponse, Dispatch, DispatchRejected
+from dkronpy.core.model.nodes.messages import ArchiveRequest, ArchiveResponse
 from dkronpy.core.model.runs import files
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.files import MAX_OPEN_REQUESTS, FilesError
@@ -27,28 +26,14 @@ _WORKERS: Final = 3
 
 
 class FileRequests:
-    """`wake` is called when the scheduler's inbox has something new."""
-
-    def __init__(self, resources: LeaderResources, scheduler: SchedulerState, wake: Callable[[], None]) -> None:
+    def __init__(self, resources: LeaderResources, scheduler: SchedulerState) -> None:
         self._resources = resources
         self._history = resources.history
         self._scheduler = scheduler
-        self._wake = wake
         self._requests: dict[str, deque[tuple[NodeSession, ArchiveRequest]]] = {}
         """The newest requests of each node that wait. A node only sends more after it has given up the older ones."""
         self._nodes = asyncio.Queue[str]()
         """The nodes that have a request, in the order of their turns."""
-
-    def admit(self, dispatch: Dispatch) -> bool:
-        """Return whether a dispatch may be sent. Otherwise it fails, because its node would run it without files."""
-        if not (dispatch.parent_files or files.find_file_options(dispatch.config)):
-            return True
-        if not any(node.name == dispatch.node and node.protocol_level < 2 for node in self._resources.members()):
-            return True
-        reason = f"the run needs files, but node {dispatch.node} runs 0.4.0: upgrade it"
-        self._scheduler.inbox.reject(DispatchRejected(dispatch.key, reason), self._resources.now())
-        self._wake()
-        return False
 
     def add(self, session: NodeSession, request: ArchiveRequest) -> None:
         if session.node not in self._requests:
@@ -99,8 +84,6 @@ class FileRequests:
     async def _store(self, request: ArchiveRequest) -> bytes:
         if not self._history.keeps_files:
             raise FilesError(files.NO_FILES_IN_STORE)
-        if old := [node.name for node in self._resources.members() if node.is_server and node.protocol_level < 2]:
-            raise FilesError(f"the server {old[0]} runs 0.4.0: upgrade it")
         if (execution := self._scheduler.runs.execution(request.key)) is None:  # It may have been declared lost.
             await self._history.catch_up()
             execution = await self._history.get(*request.key)

@@ -88,7 +88,7 @@ class Leader:
             lambda job: any(rename.new == job for rename in resources.mirror.open_renames.values()),
             self._may_be_deleted,
         )
-        self._files = FileRequests(resources, scheduler, self._wake.set)
+        self._files = FileRequests(resources, scheduler)
         self.sessions = NodeSessions(
             epoch.value,
             scheduler.inbox,
@@ -258,7 +258,7 @@ class Leader:
         """Carry out a committed batch that was planned with these sessions."""
         if batch.decided:
             self._last_decision_at = asyncio.get_running_loop().time()
-        dispatches = [self._with_larger_spool(each) for each in batch.dispatches if self._files.admit(each.dispatch)]
+        dispatches = [self._with_larger_spool(each) for each in batch.dispatches]
         self.sessions.send_dispatches(dispatches, sessions)
         self.sessions.send_kills(batch.kills)
         for execution, report in (*batch.results, *batch.repeated_results):

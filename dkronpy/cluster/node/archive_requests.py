@@ -36,12 +36,10 @@ class ArchiveRequests:
         self._open: dict[int, asyncio.Future[ArchiveResponse]] = {}
         """Each has a turn. It keeps that after its transfer is cancelled, because the leader still has the request."""
         self._has_session = asyncio.Event()
-        self._is_leader_old = False
         self._number = 0
         self._part_bytes = _MIN_PART_BYTES
 
-    def on_session_start(self, protocol_level: int) -> None:
-        self._is_leader_old = protocol_level < 2
+    def on_session_start(self) -> None:
         self._has_session.set()
 
     def on_session_end(self) -> None:
@@ -98,8 +96,6 @@ class ArchiveRequests:
         try:
             while not self._has_session.is_set():
                 await self._has_session.wait()
-            if self._is_leader_old:
-                raise FilesError("the leader runs 0.4.0: upgrade all servers")
             request = build(start, min(end - start, self._part_bytes))
         except BaseException:
             self._turns.release()

@@ -231,7 +231,7 @@ class Node:
         self._on_session_end = on_end
         self._send_inventory()
         self._request_lease()
-        self._archives.on_session_start(message.protocol_level)
+        self._archives.on_session_start()
 
     def detach(self, session: str) -> None:
         """End this session, unless another one has replaced it."""

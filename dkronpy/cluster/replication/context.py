@@ -205,11 +205,6 @@ class ReplicationContext:
         known = self.membership.addresses | self.probe.addresses
         return {name: known.get(name, "") for name in self.membership.voters if name != self.name}
 
-    def has_old_peers(self) -> bool:
-        """Return whether a server of protocol level 1 is a voter, or is running and may become one."""
-        old = (node for node in self.nodes() if node.is_server and node.protocol_level < 2)
-        return any(node.is_alive or node.name in self.membership.voters for node in old)
-
     async def probe_all_servers(self) -> list[PeerStatus]:
         """Request the status of all servers, including members that gossip doesn't know or considers dead."""
         return await self.probe.refresh(self.membership.addresses)

@@ -90,7 +90,6 @@ class Replica:
                 name: one.address for name, one in self._servers.members.items() if one is not self
             },
             keys=lambda: [self.key],
-            has_old_peers=lambda: self._servers.has_old_members,
         )
         await self.history.open()
         self._stack.push_async_callback(self.history.close)
@@ -131,7 +130,6 @@ class Replicas:
         self.folder = folder
         self.data = MemoryData()
         self.members: dict[str, Replica] = {}
-        self.has_old_members = False
 
     def add(self) -> Replica:
         """Return a new member, which has not been started."""

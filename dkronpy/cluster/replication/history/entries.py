@@ -21,7 +21,7 @@ MAX_PART_BYTES: Final = MAX_COMMIT_BYTES - 10_000
 MAX_BLOB_PART_BYTES: Final = 3_000_000
 """A blob has to fit into a frame of a channel."""
 _REFERENCE_PREFIX: Final = b"blob:"
-"""No encoded part begins like this, so a server that knows no blobs stops at such an entry instead of misreading it."""
+"""No encoded part begins like this."""
 
 
 class BatchPart(msgspec.Struct, frozen=True, array_like=True):

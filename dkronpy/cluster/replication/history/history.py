@@ -44,7 +44,7 @@ class ReplicatedHistory(SqliteHistory):
     A single server writes directly to its file. Several servers append their changes to a log in the store, and each
     applies the log to its own file. An era is the lifetime of one etcd cluster, and has its own log. `peer_addresses`
     returns the other members' RPC addresses by name, with "" for an unknown address. Large output travels beside the
-    log, as blobs, unless `has_old_peers` says that a server would not understand that."""
+    log, as blobs."""
 
     has_local_index = True
 
@@ -57,14 +57,12 @@ class ReplicatedHistory(SqliteHistory):
         output_limit: OutputLimit,
         peer_addresses: Callable[[], Mapping[str, str]],
         keys: KeyProvider,
-        has_old_peers: Callable[[], bool] = bool,
     ) -> None:
         super().__init__(path, output_limit=output_limit)
         self._log_store = store
         self._name = name
         self._peer_addresses = peer_addresses
         self._keys = keys
-        self._has_old_peers = has_old_peers
         self._blobs = blobs.Blobs(Path(f"{path}.blobs"), name, keys)
         self._file = ReplicaFile(path, self._database, self._on_applied, self._on_replaced)
         self._listeners: list[Callable[[ExecutionKey], None]] = []
@@ -156,7 +154,7 @@ class ReplicatedHistory(SqliteHistory):
         await history_log.load()
         if number < history_log.tail.number:
             log.warning("the history lacks the runs that the other servers recorded while this server was down")
-        own_blobs = LogBlobs(history_log, self._blobs, dict, self._has_old_peers)
+        own_blobs = LogBlobs(history_log, self._blobs, dict)
         while entries := await history_log.read(number):
             try:
                 position, _ = await self._file.apply(await own_blobs.resolve(entries))
@@ -175,7 +173,7 @@ class ReplicatedHistory(SqliteHistory):
         self._started_workers = None
         if era is not None:
             history_log = HistoryLog(self._log_store, era)
-            log_blobs = LogBlobs(history_log, self._blobs, self._peer_addresses, self._has_old_peers)
+            log_blobs = LogBlobs(history_log, self._blobs, self._peer_addresses)
             follower = LogFollower(
                 history_log, log_blobs, self._file, self._name, self._peer_addresses, self.up_to_date
             )

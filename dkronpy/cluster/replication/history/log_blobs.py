@@ -16,12 +16,11 @@ _MAX_PAGE_BYTES: Final = 4_000_000
 
 @dataclass(eq=False, repr=False)
 class LogBlobs:
-    """The blobs of one era's log. `has_old_peers` returns whether a server can't follow references to blobs."""
+    """The blobs of one era's log."""
 
     _log: HistoryLog
     _blobs: Blobs
     _peer_addresses: Callable[[], Mapping[str, str]]
-    has_old_peers: Callable[[], bool]
 
     def __post_init__(self) -> None:
         self._last_entries: dict[str, int] = {}

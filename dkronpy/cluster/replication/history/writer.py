@@ -100,13 +100,10 @@ class HistoryLogWriter:
         changes = [change for pending in batch for change in pending.changes]
         if batch[0].has_files:  # They never go through the store. They wait, and the writes behind them don't.
             try:
-                if self._follower.blobs.has_old_peers():
-                    raise BlobError("a server runs 0.4.0")
                 return await self._write_parts(changes, as_blobs=True)
             except BlobError as error:
                 return [HistoryError(f"can't replicate files: {error}")] * len(changes)
-        is_large = sum(pending.output_bytes for pending in batch) > MAX_OUTPUT_BYTES_IN_STORE
-        if is_large and not self._follower.blobs.has_old_peers():
+        if sum(pending.output_bytes for pending in batch) > MAX_OUTPUT_BYTES_IN_STORE:
             try:
                 return await self._write_parts(changes, as_blobs=True)
             except BlobError as error:  # Results wait behind this output, and the store may still work.

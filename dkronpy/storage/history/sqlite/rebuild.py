@@ -21,9 +21,7 @@ _OTHER_OBJECTS_SQL: Final = (
     "WHERE type <> 'trigger' AND name NOT LIKE 'sqlite%' AND name NOT IN (SELECT name FROM main.sqlite_master)"
 )
 """Finds what the schema doesn't have, such as the tables of the replication."""
-_COPIED_TABLES_SQL: Final = (
-    "SELECT name FROM main.sqlite_master WHERE type = 'table' AND name NOT IN ('output_words', 'unknown_writer')"
-)
+_COPIED_TABLES_SQL: Final = "SELECT name FROM main.sqlite_master WHERE type = 'table' AND name <> 'output_words'"
 
 
 def discard_rebuilt_file(path: Path) -> None:

@@ -55,13 +55,12 @@ def _invalidation_trigger(name: str, change: str) -> str:
 
 
 # A trigger on `execution` would make recording a third slower, so `SqliteTables` itself invalidates the index for new
-# executions. The table `unknown_writer` is unused, but release 0.4.0 fails without it.
+# executions.
 TEXT_INDEX_SQL: Final = f"""
     CREATE TABLE output_words (upto INTEGER PRIMARY KEY, data BLOB);
     CREATE INDEX empty_words ON output_words (upto) WHERE data IS NULL;
     {_invalidation_trigger("late_output", "INSERT ON output")}
     {_invalidation_trigger("longer_output", "UPDATE OF data ON output")}
-    CREATE TABLE unknown_writer (wrote INTEGER NOT NULL);
 """
 
 

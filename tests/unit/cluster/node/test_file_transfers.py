@@ -56,22 +56,16 @@ async def store_all(node) -> bytes:
 
 
 async def test_an_upload_continues_with_the_next_leader_and_the_result_comes_last(node) -> None:
-    node.line.on_session_start(2)
+    node.line.on_session_start()
     unanswered = await take_open_requests(node)
     node.line.on_session_end()
-    node.line.on_session_start(2)
+    node.line.on_session_start()
     node.line.receive(ArchiveResponse(unanswered[0].number))
     assert (await store_all(node), (await node.results.get()).files_size) == (DATA, len(DATA))
 
 
-async def test_a_leader_of_the_last_release_gets_a_failure_and_no_unknown_message(node) -> None:
-    node.line.on_session_start(1)
-    result = await node.results.get()
-    assert (result.state, result.files_size, node.requests.empty()) == (ExecutionState.FAILED, 0, True)
-
-
 async def test_a_killed_upload_gives_up_its_turns_only_when_the_leader_has_answered(node) -> None:
-    node.line.on_session_start(2)
+    node.line.on_session_start()
     unanswered = await take_open_requests(node)
     node.transfers.kill_upload(KEY)
     assert (await node.results.get()).state is ExecutionState.KILLED
@@ -84,7 +78,7 @@ async def test_a_killed_upload_gives_up_its_turns_only_when_the_leader_has_answe
 
 
 async def test_one_refused_part_fails_the_run(node) -> None:
-    node.line.on_session_start(2)
+    node.line.on_session_start()
     first, *_ = await take_open_requests(node)
     node.line.receive(ArchiveResponse(first.number, error="too much", is_final=True))
     result = await node.results.get()
@@ -104,7 +98,7 @@ async def download(spool, **archives: bytes) -> dict[str, bytes]:
         line.receive(ArchiveResponse(request.number, data))
 
     line = ArchiveRequests(ask)
-    line.on_session_start(2)
+    line.on_session_start()
     transfers = FileTransfers(spool, line, pytest.fail)
     parents = tuple((job, Archive(1, 1, "n2", len(data))) for job, data in archives.items())
     await transfers.download(Dispatch(*KEY, "shell", {}, parent_files=parents))

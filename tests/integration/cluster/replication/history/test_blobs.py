@@ -155,18 +155,14 @@ async def test_a_peer_that_hangs_delays_one_write(servers: Replicas, monkeypatch
     assert await output(two, "c") == OUTPUT
 
 
-@pytest.mark.parametrize("reason", ["an old server", "no peer answers"])
-async def test_without_blobs_the_store_carries_the_output(servers: Replicas, reason: str) -> None:
+async def test_without_blobs_the_store_carries_the_output(servers: Replicas) -> None:
     one, two = await servers.grown(2)
-    servers.has_old_members = reason == "an old server"
-    if reason == "no peer answers":
-        await away(servers, two)
+    await away(servers, two)
     sizes = count_store_bytes(one)
     await print_output(one)
     assert max(sizes) > len(OUTPUT)
     assert not one.blobs()
-    if not two.address:
-        await two.join()
+    await two.join()
     assert await output(two) == OUTPUT
 
 

@@ -39,7 +39,6 @@ def is_converted(path: Path) -> bool:
     assert not [*path.parent.glob("history.db.new*")]
     with closing(sqlite3.connect(path)) as connection:
         assert connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
-        connection.execute("SELECT wrote FROM unknown_writer")  # 0.4.0 needs it
         (table,) = connection.execute("SELECT sql FROM sqlite_master WHERE name = 'output'").fetchone()
     return "WITHOUT ROWID" not in table
 
