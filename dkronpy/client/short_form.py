@@ -1,7 +1,7 @@
-"""Expands the short form of jobs into the form that the API takes. Servers know nothing of it.
+"""Expands the short form of jobs into the long form, which servers store and show.
 
-`expand_job` moves options such as `command` from the top level to `executor_config`. Files also have `defaults` and
-`steps`, which `expand_in_file` resolves. Whatever else is wrong with a job is left for the server to report."""
+`expand_job` moves options such as `command` from the top level to `executor_config`. Servers use it, too. Only files
+have `defaults` and `steps`, which `expand_in_file` resolves. Whatever else is wrong is left for the validation."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple, cast
@@ -22,7 +22,7 @@ OPTIONS: Final = {
 }
 """The executors' options that may stand at the top level, with their descriptions."""
 _SCRIPTS: Final = ("script", "script_file")
-"""These may stand there, too, but the API knows that itself."""
+"""These may stand there, too. They are moved once a file that they name has been read."""
 ALL_OPTIONS: Final = (*OPTIONS, *_SCRIPTS)
 _WORK: Final = ("command", "url", *_SCRIPTS)
 _DETAILS: Final = tuple(option for option in OPTIONS if option not in _WORK)
@@ -43,6 +43,7 @@ class ShortFormError(ValueError):
     def __init__(self, path: Path, problem: str) -> None:
         super().__init__(f"{path[-1]}: {problem}")
         self.path = path
+        self.problem = problem
 
 
 class Part(NamedTuple):
@@ -77,11 +78,18 @@ def expand_job(job: Mapping[str, Any]) -> Fields:
         config.setdefault("shell", True)
     if executor == "http" and job.get("url") is not None and config:
         config.setdefault("method", "GET" if config.get("body") is None else "POST")
+    if any(map(job.get, _WORK)) and _is_manual(job):
+        expanded["schedule"] = "@manually"
     if intended := job.get("intended"):
         fields: list[Any] = intended if isinstance(intended, list) else [intended]
         if any(field in ALL_OPTIONS for field in fields):
             expanded["intended"] = [f"executor_config.{each}" if each in ALL_OPTIONS else each for each in fields]
     return expanded
+
+
+def _is_manual(job: Mapping[str, Any]) -> bool:
+    # An empty schedule is no request for a manual job. It may come from a template with an unset variable.
+    return not ("schedule" in job or any(map(job.get, _STARTERS)) or _find_executor(job) == "external")
 
 
 def _nest(part: Part, options: Sequence[str]) -> Fields:
@@ -212,8 +220,7 @@ def _combine(parts: Sequence[Part]) -> FileJob:
         job["executor_config"] = _without(_options_of(job), unused)
         if "same_node" not in own and not (job.get("depends_on") or job.get("parent_job")):
             job.pop("same_node", None)
-    # An empty schedule is no request for a manual job. It may come from a template with an unset variable.
-    is_manual = not ("schedule" in job or any(map(job.get, _STARTERS)) or _find_executor(job) == "external")
+    is_manual = _is_manual(job)
     return FileJob(expand_job(job | {"schedule": "@manually"} if is_manual else job), parts, "", is_manual)
 
 

@@ -1,6 +1,6 @@
 """Defines the context that all routes of the API share, and what features add to it."""
 
-from collections.abc import Callable, Collection, Container, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
@@ -10,6 +10,7 @@ from aiohttp.web import Request
 from dkronpy.api.base.access import caller, require_writable
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import ExtraFields, JobJsonCache
+from dkronpy.api.base.known_names import KnownNames, MatchingNames, calendar_names, names_in
 from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.schemas import ToldSchema
 from dkronpy.api.base.services import Services
@@ -29,6 +30,7 @@ from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.resources import ClusterResources
 from dkronpy.storage.catalog.tables import Versioned
+from dkronpy.storage.catalog.writers.jobs import parent_errors
 from dkronpy.util.time_slices import cooperatively
 
 # ---- What features add to the core's routes.
@@ -113,6 +115,18 @@ class ApiContext:
     def scope_of(self, visibility: Visibility) -> CallerScope:
         return CallerScope(self, visibility)
 
+    def known_names(self, request: Request, permission: Permission = Permission.EDIT) -> KnownNames:
+        """Return what the jobs of the request's caller may name. `permission` is as for `usable_secrets`."""
+        visibility = self.visibility(request)
+        scope = self.scope_of(visibility)
+        mirror = self.services.mirror
+        known = names_in(mirror, scope.possible_channels(self.channels), keeps_files=self.services.history.keeps_files)
+        return known._replace(
+            groups=scope.possible_groups(known.groups),
+            secrets=self.usable_secrets(request, permission),
+            parents=lambda job: parent_errors(mirror, job, visibility.sees_parent),
+        )
+
     def jobs_marked(self, mark: str) -> set[str]:
         return {name for hooks in self.hooks for name in hooks.jobs_marked(mark)}
 
@@ -138,8 +152,7 @@ class ApiContext:
 
     @property
     def calendar_names(self) -> Container[str]:
-        records = self.services.mirror.calendars
-        return MatchingNames(lambda name: name in records and records[name].value.calendar is not None)
+        return calendar_names(self.services.mirror)
 
     @property
     def provisions(self) -> ClusterResources:
@@ -303,13 +316,3 @@ class CallerScope:
         if reference.kind == "secret":
             return self._visibility.access.allows(Permission.VIEW, reference.name)
         return reference.kind != "channel" or self.sees_channel(reference.name)
-
-
-@dataclass(frozen=True, slots=True)
-class MatchingNames:
-    """The names that pass a test. Unlike a set, it costs nothing to build."""
-
-    test: Callable[[str], bool]
-
-    def __contains__(self, name: object) -> bool:
-        return self.test(str(name))

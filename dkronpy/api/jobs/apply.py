@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import ChainMap
-from collections.abc import Container, Generator, Iterable, Mapping, Sequence, Set
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import chain
@@ -15,8 +15,9 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import author_of, caller, forbidden
-from dkronpy.api.base.context import ApiContext, CallerScope, MatchingNames
+from dkronpy.api.base.context import ApiContext, CallerScope
 from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
+from dkronpy.api.base.known_names import KnownNames, with_names
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode_bulk, read_body
@@ -26,6 +27,7 @@ from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs import apply_plan, validation
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.calendars import parse_calendar
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.file_checks import check_job
 from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warnings, with_default_nodes
 from dkronpy.api.jobs.rename import check_rename, rename_job
@@ -157,15 +159,15 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         permission = Permission.VIEW if body.dry_run else Permission.EDIT
         for name in body.secrets:
             check_secret_access(request, name, permission)
-        usable = self._context.usable_secrets(request, permission)
-        announced = {*body.secrets}
-        secrets = MatchingNames(lambda name: name in usable or name in announced)
-        visibility = self._visibility_of(request)
-        calendars = self._context.calendars.keys() | body.calendars.keys()
-        channels = self._context.scope_of(visibility).possible_channels({*self._context.channels, *body.channels})
-        groups = self._context.scope_of(visibility).possible_groups({*self._mirror.concurrency_groups, *body.groups})
-        roles = {*self._mirror.roles, *body.roles}
-        return await validate_jobs(self._context, visibility, body.jobs, calendars, channels, secrets, groups, roles)
+        known = self._context.known_names(request, permission)
+        known = known._replace(
+            calendars=with_names(known.calendars, body.calendars),
+            channels=with_names(known.channels, body.channels),
+            groups=with_names(known.groups, body.groups),
+            roles=with_names(known.roles, body.roles),
+            secrets=with_names(known.secrets, body.secrets),
+        )
+        return await validate_jobs(self._context, self._visibility_of(request), body.jobs, known)
 
     async def _plan(
         self,
@@ -315,25 +317,15 @@ def _noting_errors(plan: JobPlan) -> Generator[None]:
 
 
 async def validate_jobs(
-    context: ApiContext,
-    visibility: Visibility,
-    documents: Sequence[object],
-    calendars: Set[str],
-    channels: Container[str] | None = None,
-    secrets: Container[str] | None = None,
-    groups: Container[str] | None = None,
-    roles: Container[str] | None = None,
+    context: ApiContext, visibility: Visibility, documents: Sequence[object], known: KnownNames
 ) -> tuple[dict[str, JobPlan], list[list[str]]]:
-    """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. The jobs may
-    only name these `calendars`, `channels`, `secrets`, `groups` and `roles`; None stands for any. Raises SpecError."""
+    """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. Raises
+    SpecError."""
     now = context.services.now()
-    validate = partial(validation.validate_job, now=now, calendars=calendars, channels=channels, secrets=secrets)
-    keeps_files = context.services.history.keeps_files
+    names = known.for_batch()
 
     def check(data: object, old: Job | None) -> Job:
-        return visibility.mark_private_parents(
-            validate(data, old=old, groups=groups, roles=roles, keeps_files=keeps_files)
-        )
+        return visibility.mark_private_parents(validation.validate_job(data, Dialect.OWN, names, now=now, old=old))
 
     renames = apply_plan.RequestedRenames(documents, context.services.mirror, visibility)
     checked: dict[str, JobPlan] = {}
@@ -362,11 +354,13 @@ async def validate_jobs(
     except SpecError as error:
         raise SpecError(errors + error.errors) from None
     node_warnings = refusal_warnings(context.services)
-    known = ChainMap(jobs, context.services.mirror.definitions)
+    definitions = ChainMap(jobs, context.services.mirror.definitions)
     async for name in cooperatively(chain.from_iterable(parts)):  # Parents come first.
         plan = checked[name]
         try:
-            plan.job = jobs[name] = with_default_nodes(plan.job, plan.stored.value if plan.stored else None, known)
+            plan.job = jobs[name] = with_default_nodes(
+                plan.job, plan.stored.value if plan.stored else None, definitions
+            )
         except SpecError as error:
             errors += [(f"jobs.{indexes[name]}.{field}", message) for field, message in error.errors]
         for warning in node_warnings(plan.job):

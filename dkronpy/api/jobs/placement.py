@@ -24,6 +24,8 @@ def with_default_nodes(job: Job, old: Job | None, jobs: Mapping[str, Job]) -> Jo
         return job
     if old is not None and old.runs_on_every_node and job.every_node is not False:
         return replace(job, every_node=old.every_node)
+    if old is not None and job.every_node is old.every_node is False and job.parents == old.parents:
+        return job  # It is saved as it was read, even if its parents have got tags since.
     if job.every_node or (job.every_node is None and "every_node" in job.intended):
         return replace(job, every_node=True)
     parents = [parent for name in job.parents if (parent := jobs.get(name)) and not parent.is_external]

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any, Final, cast
 
 from aiohttp import BodyPartReader, web
@@ -11,12 +11,14 @@ from msgspec.structs import asdict, replace
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import array_of, schema_ref
+from dkronpy.api.base.known_names import ANY_NAMES, KnownNames
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.query import TextFlag
 from dkronpy.api.base.requests import BULK_THREAD, decode_bulk, read_body
 from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import validation
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.backup_fields import BackupSet, parse_counters
 from dkronpy.core.model.job import Job, count_dependents
@@ -39,9 +41,8 @@ log = logging.getLogger(__name__)
 class JobBackup:
     """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items."""
 
-    def __init__(self, items: Iterable[Any], mirror: Mirror, calendars: Container[str] | None = None) -> None:
-        self._calendars = calendars
-        """The calendars that jobs may name. Without its calendar, a job would run on the excluded days."""
+    def __init__(self, items: Iterable[Any], mirror: Mirror, known: KnownNames) -> None:
+        self._known = known
         self._keep_shadow: set[str] = set()
         self.jobs: dict[str, Job] = {}
         self.counters: dict[str, JobState] = {}
@@ -63,7 +64,7 @@ class JobBackup:
         given = item
         if isinstance(item, dict) and "catchup" not in item:  # Only dkronpy writes that field.
             item = amend_command(item, notes, stored=True)
-        job = validation.validate_job(item, now=0, old=old, calendars=self._calendars, restoring=True)
+        job = validation.validate_job(item, Dialect.BACKUP, self._known, now=0, old=old)
         counters = parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
@@ -140,8 +141,9 @@ class RestoreRoutes(ContextResource, tag="jobs"):
         items = await decode_bulk(upload, levels=4)  # Dkron stores values of any size, even within `metadata`.
         if not isinstance(items, list):
             raise invalid("", "a backup is a JSON list of jobs")
-        calendars = self._context.calendar_names
-        backup = await BULK_THREAD.run(JobBackup, cast("list[object]", items), self._mirror, calendars)
+        # Without its calendar, a job would run on the excluded days. Anything else may be restored later.
+        known = ANY_NAMES._replace(calendars=self._context.calendar_names)
+        backup = await BULK_THREAD.run(JobBackup, cast("list[object]", items), self._mirror, known)
         if atomic or not backup.jobs:
             backup.require_all()
         await backup.store(self._catalog.jobs, by=author_of(request), since={})

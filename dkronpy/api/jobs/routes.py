@@ -11,7 +11,6 @@ from aiohttp.web import Request, Response
 
 from dkronpy.api.base import requests, responses
 from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
-from dkronpy.api.base.context import ApiContext, CallerScope
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
 from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER
@@ -21,6 +20,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import describe_run
 from dkronpy.api.base.trace_context import traceparent_of
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
+from dkronpy.api.jobs.dialects import Dialect, is_short
 from dkronpy.api.jobs.folders import JobFilters, folders_by
 from dkronpy.api.jobs.placement import refusal_warnings, with_default_nodes
 from dkronpy.api.jobs.validation import (
@@ -29,7 +29,7 @@ from dkronpy.api.jobs.validation import (
     find_warnings,
     has_shadow_field,
     name_in,
-    validate_job,
+    read_job,
 )
 from dkronpy.core.dkron_compat import lowercase_keys
 from dkronpy.core.model.auth.roles import Permission
@@ -41,11 +41,11 @@ from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_
 from dkronpy.core.options.dkron_compat import Notes
 from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
 from dkronpy.core.schedule.zones import add_time_offsets
-from dkronpy.core.values.fields import SpecError, check_name
+from dkronpy.core.values.fields import check_name
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.catalog.writers.jobs import JobWriteResult, parent_errors
+from dkronpy.storage.catalog.writers.jobs import JobWriteResult
 from dkronpy.util.time_slices import cooperatively
 
 _DEFINITION_SORTS: Final = ("displayname", "schedule", "timezone", "owner", "executor", "disabled")
@@ -130,8 +130,9 @@ class JobRoutes(ContextResource, tag="jobs"):
 
     @_edit_route("POST /v1/jobs", status=201, replay=partial(_replay_write, status=201))
     async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _StoredJob:
-        """Create or replace a job. A replaced job keeps its counters and dependents. As in Dkron, `every_node` is true
-        by default, which it is on no other route.
+        """Create or replace a job. A replaced job keeps its counters and dependents. A job in the short form, with
+        `command` or `url` at the top level, means what it does in a file. Any other job means what it does in Dkron:
+        `every_node` is true by default, and a job without an executor is stored with a warning.
 
         Invalid values that Dkron accepts, such as null for an option, are ignored or corrected, and listed in
         `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same applies to PUT and PATCH.
@@ -177,7 +178,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         def change(old: Job) -> Job:
             if data == {"disabled": True}:  # This must also work if the job's channel or secret is missing.
                 return require_writable(request, old, msgspec.structs.replace(old, disabled=True))
-            job, amended[:] = self._validate(request, self._context.scope(request), apply_job_patch(old, data), old)
+            job, amended[:] = self._validate(request, apply_job_patch(old, data), old)
             return job
 
         written = await self._catalog.jobs.change(name, change, by=author_of(request), expect=expect, take=take)
@@ -247,13 +248,12 @@ class JobRoutes(ContextResource, tag="jobs"):
     ) -> Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
         visibility = self._visibility_of(request)
-        scope = self._context.scope_of(visibility)
         stored = visibility.get_job(name_in(data) or "")
         expect = requests.expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
         if find_marker_fields(data):
             data = await self._restore_secrets(request, data)
-        job, amended = self._validate(request, scope, data, old)
+        job, amended = self._validate(request, data, old)
         if run:
             # The run gets no values, so this raises an error if a parameter needs one.
             build_trigger_env(job.parameters, {}, {})
@@ -284,20 +284,13 @@ class JobRoutes(ContextResource, tag="jobs"):
                 data = restore_hidden_options(data, edit.job)
         return data
 
-    def _validate(self, request: Request, scope: CallerScope, data: JsonObject, old: Job | None) -> tuple[Job, Notes]:
+    def _validate(self, request: Request, data: JsonObject, old: Job | None) -> tuple[Job, Notes]:
         """Return the job if it is valid and the caller may write it, and what was amended for Dkron compatibility."""
         check_fields(request, Job, data, JOB_RESPONSE_FIELDS, old)
-        validate = job_validator(self._context, request, scope, old)
-        notes: Notes = []
-        try:
-            job = validate(data)
-        except SpecError:
-            # Programs for Dkron send no conditional requests. The dashboard and the command line do, and they get
-            # errors instead of amendments.
-            if requests.is_conditional(request):
-                raise
-            job = validate(data, dkron_notes=notes, foreign=request.method == "POST")
-        if request.method != "POST":  # Programs for Dkron expect that a job without tags runs on every node.
+        scope = self._context.scope(request)
+        dialect = _dialect_of(request, data)
+        job, notes = read_job(data, dialect, self._context.known_names(request), now=self._now(), old=old)
+        if request.method != "POST" or is_short(data):  # In Dkron, a job without tags runs on every node.
             job = with_default_nodes(job, old, self._mirror.definitions)
         raise_refusals(scope.refusals(old, job))
         return self._visibility_of(request).mark_private_parents(job), notes
@@ -332,21 +325,13 @@ class JobRoutes(ContextResource, tag="jobs"):
         return lambda stored: self._context.job_json.next_fire(stored) or NEVER
 
 
-def job_validator(context: ApiContext, request: Request, scope: CallerScope, old: Job | None) -> Callable[..., Job]:
-    """Return `validate_job`, limited to the channels, secrets and parents that the request's caller may name."""
-    services = context.services
-    return partial(
-        validate_job,
-        now=services.now(),
-        old=old,
-        calendars=context.calendar_names,
-        channels=scope.possible_channels(context.channels),
-        groups=scope.possible_groups(services.mirror.concurrency_groups),
-        roles=services.mirror.roles,
-        keeps_files=services.history.keeps_files,
-        secrets=context.usable_secrets(request),
-        parents=lambda job: parent_errors(services.mirror, job, context.visibility(request).sees_parent),
-    )
+def _dialect_of(request: Request, data: JsonObject) -> Dialect:
+    """Programs for Dkron send no conditional requests, and no short form. The dashboard and the command line do."""
+    if requests.is_conditional(request):
+        return Dialect.OWN
+    if request.method != "POST":
+        return Dialect.LENIENT
+    return Dialect.OWN if is_short(data) else Dialect.DKRON
 
 
 def _without_script(encoded: msgspec.Raw) -> bytes:

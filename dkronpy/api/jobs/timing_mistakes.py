@@ -2,26 +2,32 @@
 
 from collections.abc import Iterator
 
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.member import has_zero_count
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule.mistakes import MistakeSeverity, find_schedule_mistakes
 
 
-def find_timing_errors(job: Job, old: Job | None, *, foreign: bool) -> list[tuple[str, str]]:
-    """Return the mistakes for which a job is refused. It may keep those that the stored job `old` has. A `foreign` job
-    was written for another scheduler."""
-    least = MistakeSeverity.FOREIGN_ERROR if foreign else MistakeSeverity.ERROR
-    errors = [(field, message) for field, message in find_timing_mistakes(job, least) if field not in job.intended]
-    kept = [*find_timing_mistakes(old, least)] if errors and old is not None else []
+def find_timing_errors(job: Job, old: Job | None, dialect: Dialect) -> list[tuple[str, str]]:
+    """Return the mistakes for which a job is refused. It may keep those that the stored job `old` has."""
+    least = MistakeSeverity.FOREIGN_ERROR if dialect.is_foreign or dialect.amends else MistakeSeverity.ERROR
+
+    def find(job: Job) -> list[tuple[str, str]]:
+        return [*find_schedule_mistakes(job, least), *(() if dialect.is_foreign else _find_why_it_never_runs(job))]
+
+    errors = [(field, message) for field, message in find(job) if field not in job.intended]
+    kept = find(old) if errors and old is not None else []
     return [error for error in errors if error not in kept]
 
 
-def find_timing_mistakes(job: Job, least: MistakeSeverity = MistakeSeverity.HINT) -> Iterator[tuple[str, str]]:
-    """Yield (field, message with the fix) for each mistake of at least this severity."""
-    yield from find_schedule_mistakes(job, least)
-    if least > MistakeSeverity.ERROR:
-        return
+def find_timing_mistakes(job: Job) -> Iterator[tuple[str, str]]:
+    """Yield (field, message with the fix) for each mistake."""
+    yield from find_schedule_mistakes(job, MistakeSeverity.HINT)
+    yield from _find_why_it_never_runs(job)
+
+
+def _find_why_it_never_runs(job: Job) -> Iterator[tuple[str, str]]:
     if _period_excludes_all_fires(job):
         problem = "has no fire within starts_at and expires_at, so it never starts the job"
         yield "schedule", f"{problem}: change the schedule or these times"

@@ -7,25 +7,22 @@ from typing import Any, Final, cast
 
 import msgspec
 
+from dkronpy.api.base.known_names import KnownNames, find_unknown_names
+from dkronpy.api.jobs.dialects import Dialect, amend, translate
 from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mistakes
-from dkronpy.core.dkron_compat import amend_dkron_job, lowercase_keys
-from dkronpy.core.model.auth.credentials import find_job_secrets, unknown_secret_message
-from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.nodes.member import split_tag_count
-from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
-from dkronpy.core.model.references import may_have_references, unknown_channel_message
 from dkronpy.core.model.runs.files import NO_FILES_IN_STORE, find_file_options
 from dkronpy.core.options import executors
-from dkronpy.core.options.dkron_compat import amend_command
+from dkronpy.core.options.dkron_compat import Notes
 from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
 from dkronpy.core.options.http import find_slow_pattern
 from dkronpy.core.options.options import OptionType, option_types
 from dkronpy.core.options.processors import PROCESSORS, check_processors
-from dkronpy.core.options.script_fields import expand_script, find_script_mistakes, nest_script
+from dkronpy.core.options.script_fields import find_script_mistakes, to_long_patch
 from dkronpy.core.options.text_mistakes import find_misplaced_secrets, find_text_mistakes
 from dkronpy.core.planner.timing.exclusions import Exclusions, blackout_spans
 from dkronpy.core.planner.timing.fires import (
@@ -39,13 +36,12 @@ from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.schedule.zones import add_time_offsets
 from dkronpy.core.values import environment
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.scalars import scalar_text
+from dkronpy.core.values.scalars import object_or_empty, scalar_text
 from dkronpy.core.values.units import TimeNs, parse_bytes
 from dkronpy.storage.catalog.job_names import renamed_job_hint
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, describe_past_schedule, inherit_shadow
-from dkronpy.storage.catalog.writing import JobError
 
 # ---- Turns users' input into jobs that can be stored. Beyond the model's checks, this checks schedules, tags,
 # calendars and the current time.
@@ -56,96 +52,71 @@ MIN_MEMORY_BYTES: Final = 1 << 20
 """A `mem_limit` below this is probably meant in megabytes."""
 _RESTORED_BUDGET_SCALE: Final = 10
 """Releases up to 0.3.0 had no budget for rules, so a backup may have more of them than a new job."""
-_KnownNames = Container[str] | None
 
 
-def validate_job(
-    data: object,
-    *,
-    now: TimeNs,
-    old: Job | None = None,
-    calendars: _KnownNames = None,
-    channels: _KnownNames = None,
-    groups: _KnownNames = None,
-    roles: _KnownNames = None,
-    secrets: _KnownNames = None,
-    parents: Callable[[Job], Iterable[JobError]] = lambda _: (),
-    restoring: bool = False,
-    dkron_notes: list[tuple[str, str]] | None = None,
-    foreign: bool = False,
-    unchecked: Container[str] = (),
-    keeps_files: bool = True,
-) -> Job:
-    """Return the job that a decoded JSON object describes. Raises SpecError with every problem.
+def validate_job(data: object, dialect: Dialect, known: KnownNames, *, now: TimeNs, old: Job | None = None) -> Job:
+    """Return the job that a decoded JSON object describes, in the short or the long form. Raises SpecError with every
+    problem.
 
     `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
-    and it supplies a missing field `shadow` and the values for placeholders of secrets. If `calendars`, `channels`,
-    `groups`, `roles` or `secrets` are given, the job may only name these. `parents` returns the errors in the job's
-    parents. The options in `unchecked` may have any text. `keeps_files` says whether the history can keep runs' files.
+    and it supplies a missing field `shadow` and the values for the markers of hidden options."""
+    return read_job(data, dialect, known, now=now, old=old)[0]
 
-    With `dkron_notes`, a request that Dkron would accept is amended, and the amendments are added to that list. Then
-    only the processors of packages must be valid, and the executor only if the job has options for it. When `restoring`
-    a backup or import, whatever Dkron could store is accepted, even if its runs will fail, but no unknown executor.
 
-    A `foreign` job was written for another scheduler, so its command and variables are taken as literally as there."""
-    tolerant = dkron_notes is not None
-    amendments: list[tuple[str, str]] = []
-    if isinstance(data, dict):
-        data = expand_script(data)
-    if (restoring or tolerant) and isinstance(data, dict):
-        data, amendments = amend_dkron_job(lowercase_keys(data), stored=restoring)
-        if foreign and tolerant:
-            data = amend_command(data, amendments, stored=False)
-    if isinstance(data, dict) and find_marker_fields(data):
+def read_job(data: object, dialect: Dialect, known: KnownNames, *, now: TimeNs, old: Job | None) -> tuple[Job, Notes]:
+    """Like `validate_job`, but also return what was amended or will be ignored for Dkron's sake."""
+    if not isinstance(data, dict):
+        return parse_job(data), []  # This raises the error.
+    document, notes = translate(data, dialect)
+    if dialect is not Dialect.BACKUP:
+        try:
+            return _check(document, dialect, known, now, old, notes)
+        except SpecError:  # A request is only amended if it is invalid, so that a stored job can be saved as it is.
+            if not dialect.amends:
+                raise
+    return _check(amend(document, dialect, notes), dialect, known, now, old, notes)
+
+
+def _check(
+    data: dict[str, Any], dialect: Dialect, known: KnownNames, now: TimeNs, old: Job | None, notes: Notes
+) -> tuple[Job, Notes]:
+    unchecked: Container[str] = ()
+    if markers := find_marker_fields(data):
         data = data if old is None else restore_hidden_options(data, old)
-        if lost := [(field, NOTHING_HIDDEN_MESSAGE) for field in find_marker_fields(data) if field not in unchecked]:
-            raise SpecError(lost)
+        if dialect is Dialect.OFFLINE:
+            unchecked = markers
+        elif lost := find_marker_fields(data):
+            raise SpecError([(field, NOTHING_HIDDEN_MESSAGE) for field in lost])
     data, unreadable = _with_offsets(data)
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
-        yield from _executor_errors(job, old, tolerant=tolerant, restoring=restoring, foreign=foreign)
-        if not restoring:
-            yield from _file_errors(job, old, keeps_files=keeps_files)
-        if too_slow := find_budget_errors(job, old, restoring=restoring):
+        yield from _executor_errors(job, old, dialect, known)
+        if too_slow := find_budget_errors(job, old, restoring=dialect is Dialect.BACKUP):
             yield from too_slow
             return
-        _, errors = validate_timing(job)
-        yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
-        if not errors and (problem := describe_past_schedule(job, old, now)):
-            may_have_run = job.ephemeral and old is None
-            yield "schedule", f"{problem}, or leave the job out if it has already run" if may_have_run else problem
-        elif not (errors or restoring):
-            yield from find_timing_errors(job, old, foreign=foreign or tolerant)
-        yield from _reference_errors(job, calendars, channels)
-        # Imported jobs and those of earlier releases may name a group without a definition, and may keep it.
-        for index, name in enumerate(job.concurrency_groups):
-            if groups is not None and name not in groups and (old is None or name not in old.concurrency_groups):
-                fix = f"dkron group set {name!r} --max 1 creates it"
-                yield f"concurrency_groups.{index}", f"there is no concurrency group {name!r}: {fix}"
-        if job.approval and roles is not None and (old is None or old.approval != job.approval):
-            role = job.approval.role
-            if role not in roles and role not in BUILT_IN_ROLES:
-                yield "approval.role", f"there is no role {role!r}: PUT /v1/roles/{role} creates it"
-        if secrets is not None and may_have_references(job):
-            used = find_job_secrets(job)
-            yield from ((field, unknown_secret_message(name)) for field, name in used if name not in secrets)
-        if job.parents:
-            yield from ((error.field, str(error)) for error in parents(job))
-        if job.processors and not restoring:
-            changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
-            yield from check_processors({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
+        yield from _timing_errors(job, old, dialect, now, unreadable)
+        yield from find_unknown_names(job, old, known)
+        yield from _processor_errors(job, old, dialect)
         for tag, value in job.tags.items():
             try:
                 split_tag_count(value)
             except ValueError as error:
                 yield f"tags.{tag}", str(error)
 
-    job = parse_job(data, lambda job: (error for error in find_errors(job) if error[0] not in unchecked))
+    def is_reported(job: Job, field: str) -> bool:
+        """An unreadable option has its own error, and is then left out of the job. It is not missing."""
+        option = field.removeprefix("executor_config.")
+        is_left_out = option not in job.executor_config and object_or_empty(data.get("executor_config")).get(option)
+        return not (is_left_out or field in unchecked)
+
+    job = parse_job(data, lambda job: (error for error in find_errors(job) if is_reported(job, error[0])))
     if len(msgspec.json.encode(job)) > MAX_JOB_BYTES:
         raise SpecError([("", f"the job is too large: at most {MAX_JOB_BYTES} bytes are allowed")])
-    if dkron_notes is not None:
-        dkron_notes += [*amendments, *check_processors(job.processors)]
-    return job if has_shadow_field(data) else inherit_shadow(job, old)
+    if old is not None and old.every_node is None and job.every_node == old.runs_on_every_node and not old.tags:
+        job = msgspec.structs.replace(job, every_node=None)  # The API shows None as true or false, which is no edit.
+    if dialect.amends and job.processors:
+        notes += check_processors(job.processors)
+    return job if has_shadow_field(data) else inherit_shadow(job, old), notes
 
 
 def has_shadow_field(data: object) -> bool:
@@ -153,49 +124,66 @@ def has_shadow_field(data: object) -> bool:
     return isinstance(data, dict) and data.get("shadow") is not None
 
 
-def _executor_errors(
-    job: Job, old: Job | None, *, tolerant: bool, restoring: bool, foreign: bool
-) -> executors.Problems:
-    """Return the errors in the executor and its options, unless they are unchanged or accepted for Dkron's sake."""
+def _executor_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNames) -> Iterator[tuple[str, str]]:
+    """Yield the errors in the executor and its options, unless they are unchanged."""
     if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
-        return []
-    mistakes = [*find_script_mistakes(job.executor, job.executor_config)]
+        return
+    yield from _option_errors(job, old, dialect)
+    for option in () if dialect is Dialect.BACKUP else find_file_options(job.executor_config):
+        if job.executor != "shell":
+            yield f"executor_config.{option}", f"the executor {job.executor} can't leave or get files: use shell"
+        elif not known.keeps_files:
+            yield f"executor_config.{option}", NO_FILES_IN_STORE
+
+
+def _option_errors(job: Job, old: Job | None, dialect: Dialect) -> executors.Problems:
+    config = job.executor_config
+    restoring = dialect is Dialect.BACKUP
+    mistakes = [*find_script_mistakes(job.executor, config)]
     # Even a restore may not store a file's name: whoever applied an export of the job would upload that file.
-    if mistakes and (not restoring or (job.executor == "shell" and not job.executor_config.get("command"))):
+    if mistakes and (not restoring or (job.executor == "shell" and not config.get("command"))):
         return mistakes
-    excused = restoring or (tolerant and not job.executor_config)
+    excused = restoring or (dialect is Dialect.DKRON and not config)
     if excused and (not job.executor or executors.find_executor(job.executor)):
         return []
-    config = job.executor_config
     is_old_pattern = old is not None and old.executor_config.get("expectBody") == config.get("expectBody")
     if not is_old_pattern and (too_slow := find_slow_pattern(job.executor, config)):
         return too_slow
     if problems := executors.check_executor_config(job.executor, config):
         return problems
     mistakes = [*find_misplaced_secrets(job.executor, config)]
-    if not foreign:
+    if not dialect.is_foreign:
         mistakes += find_text_mistakes(job.executor, config)
     return [(field, message) for field, message in mistakes if field not in job.intended]
 
 
-def _file_errors(job: Job, old: Job | None, *, keeps_files: bool) -> Iterator[tuple[str, str]]:
-    if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
-        return
-    for option in find_file_options(job.executor_config):
-        if job.executor != "shell":
-            yield f"executor_config.{option}", f"the executor {job.executor} can't leave or get files: use shell"
-        elif not keeps_files:
-            yield f"executor_config.{option}", NO_FILES_IN_STORE
+def _timing_errors(
+    job: Job, old: Job | None, dialect: Dialect, now: TimeNs, unreadable: executors.Problems
+) -> executors.Problems:
+    if errors := validate_timing(job)[1]:
+        return [*dict.fromkeys((*unreadable, *errors))]  # an unknown time zone is in both
+    if problem := describe_past_schedule(job, old, now):
+        may_have_run = job.ephemeral and old is None
+        errors = [("schedule", f"{problem}, or leave the job out if it has already run" if may_have_run else problem)]
+    elif dialect is not Dialect.BACKUP:
+        errors = find_timing_errors(job, old, dialect)
+    return [*unreadable, *errors]
 
 
-def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
+def _processor_errors(job: Job, old: Job | None, dialect: Dialect) -> executors.Problems:
+    if not job.processors or dialect is Dialect.BACKUP:
+        return []
+    changed = {name: new for name, new in job.processors.items() if old is None or old.processors.get(name) != new}
+    return check_processors({n: new for n, new in changed.items() if not dialect.amends or n in PROCESSORS.known})
+
+
+def _with_offsets(data: dict[str, Any]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
     """Return a job's JSON object with its times in RFC 3339, and any errors in them. Errors remove all times."""
     try:
-        return add_time_offsets(data), []
+        return cast("dict[str, Any]", add_time_offsets(data)), []
     except SpecError as error:
-        given = cast("dict[str, Any]", data)
         times = ("starts_at", "expires_at", "blackouts")
-        return {field: value for field, value in given.items() if field not in times}, error.errors
+        return {field: value for field, value in data.items() if field not in times}, error.errors
 
 
 def find_budget_errors(job: Job, old: Job | None = None, *, restoring: bool = False) -> list[tuple[str, str]]:
@@ -296,19 +284,6 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
     return warnings
 
 
-def _reference_errors(job: Job, calendars: _KnownNames, channels: _KnownNames) -> Iterator[tuple[str, str]]:
-    """Yield an error for each calendar and channel that the job names but that doesn't exist. None skips a check."""
-    for index, name in enumerate(job.calendars):
-        if calendars is not None and name not in calendars:
-            yield f"calendars.{index}", f"there is no calendar {name!r}: PUT /v1/calendars/{name} creates it"
-    for field, name in job.notify.channel_fields:
-        if name == OWNER_CHANNEL:
-            if not job.owner_email:
-                yield field, f"{OWNER_CHANNEL!r} stands for owner_email, which is empty: set it"
-        elif channels is not None and name not in channels:
-            yield field, unknown_channel_message(name)
-
-
 def name_in(data: object) -> str | None:
     """Return the field `name` of a decoded JSON object; None if it is missing or not a name."""
     return scalar_text(data.get("name")) if isinstance(data, dict) else None
@@ -316,9 +291,9 @@ def name_in(data: object) -> str | None:
 
 def apply_job_patch(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
     """Return the job as a JSON object, with the patch merged into it (RFC 7396). An object for the job's `env` changes
-    single variables, although the job shows them as text."""
+    single variables, although the job shows them as text. Raises SpecError."""
     shown = job.to_document()
-    patch = nest_script(patch)
+    patch = to_long_patch(patch, job.executor)
     config = patch.get("executor_config")
     if job.executor == "shell" and isinstance(config, dict) and isinstance(config.get("env"), dict):
         env = environment.parse_environment(job.executor_config.get("env") or "{}")

@@ -13,9 +13,9 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, RunId
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
 from dkronpy.api.jobs.audit_log import audited_values
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.placement import candidates_of, refusal_warnings
-from dkronpy.api.jobs.routes import job_validator
-from dkronpy.api.jobs.validation import find_warnings, name_in
+from dkronpy.api.jobs.validation import find_warnings, name_in, validate_job
 from dkronpy.api.runs.trial_inputs import TrialInputs, find_missing_inputs
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
@@ -58,8 +58,8 @@ class TrialRoutes(ContextResource, tag="jobs"):
         old = None if stored is None else stored.value
         check_fields(request, Job, data, (*JOB_RESPONSE_FIELDS, "values", "inputs_of"), old)
         scope = self._context.scope(request)
-        validate = job_validator(self._context, request, scope, old)
-        job = validate({**data, "schedule": data.get("schedule") or "@manually"})
+        document = {**data, "schedule": data.get("schedule") or "@manually"}
+        job = validate_job(document, Dialect.OWN, self._context.known_names(request), now=self._now(), old=old)
         raise_refusals(scope.refusals(self._mirror.definitions.get(job.name), job))
         spec = parse_trigger({"type": "trial", "parameters": data.get("values")})
         usable = self._context.usable_secrets(request)

@@ -7,11 +7,13 @@ from difflib import get_close_matches
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple, cast, get_args, get_origin
 
+from dkronpy.client.short_form import ALL_OPTIONS
 from dkronpy.core.model.job import Job
 from dkronpy.core.options import executors, processors
 from dkronpy.core.options.options import FieldProblem, OptionReader, PluginDescription, option_types
-from dkronpy.core.options.script_fields import expand_script, find_script_mistakes
+from dkronpy.core.options.script_fields import find_script_mistakes, to_long_form
 from dkronpy.core.values.document import Document, writable_fields
+from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import as_choice
 from dkronpy.util.plain_text import join_with_and
 
@@ -83,7 +85,7 @@ def find_unknown_fields(
         return []
     if record is Job and _is_plain_job(data):
         return []
-    fields: _Object = expand_script(data) if record is Job else data
+    fields: _Object = _with_nested_options(data) if record is Job else data
     if record is None:
         found = _check_keys(fields, ignored, "", (), ())
     else:
@@ -93,6 +95,13 @@ def find_unknown_fields(
         found = _check_object(record, fields, "", ())
     first = islice(found, MAX_REPORTED_FIELDS)
     return [(field.path, field.message) for field in first if field.is_near_miss or not only_near_misses]
+
+
+def _with_nested_options(job: _Object) -> _Object:
+    try:
+        return to_long_form(job)
+    except SpecError:  # The job's validation reports that.
+        return {field: value for field, value in job.items() if field not in ALL_OPTIONS}
 
 
 def has_option(job: Job, path: str) -> bool:

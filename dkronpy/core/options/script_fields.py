@@ -1,8 +1,11 @@
-"""The ways in which users write a script into a job. It is stored as the option `script` of the executor `shell`."""
+"""Moves the options that users write at a job's top level, such as `command` or `script`, to `executor_config`."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
+
+from dkronpy.client.short_form import ALL_OPTIONS, OPTIONS, ShortFormError, expand_job
+from dkronpy.core.values.fields import SpecError
 
 _SCRIPT_FIELDS: Final = ("script", "script_file")
 _FILE_NAME_PATTERN: Final = re.compile(r"[\w@~.-]*/[\w./+@-]+|[\w@.-]+\.(?:sh|bash|zsh|py|pl|rb|js|php)")
@@ -17,9 +20,32 @@ def is_file_name(script: object) -> bool:
     return isinstance(script, str) and _FILE_NAME_PATTERN.fullmatch(script) is not None
 
 
-def nest_script(job: dict[str, Any]) -> dict[str, Any]:
-    """Return a job's JSON object, or a patch, with a top-level `script` or `script_file` in `executor_config`."""
-    for field in _SCRIPT_FIELDS:
+def to_long_form(job: dict[str, Any]) -> dict[str, Any]:
+    """Return a job's JSON object as it is stored, with all options in `executor_config`. Raises SpecError."""
+    if not job.keys().isdisjoint(ALL_OPTIONS):
+        try:
+            job = expand_job(job)
+        except ShortFormError as error:
+            raise SpecError([(str(error.path[-1]), error.problem)]) from None
+    return expand_script(job)
+
+
+def to_long_patch(patch: dict[str, Any], executor: str) -> dict[str, Any]:
+    """Return a merge patch for a job of this executor, with all options in `executor_config`. Raises SpecError."""
+    config = patch.get("executor_config") or {}
+    if isinstance(config, dict) and (twice := next((name for name in OPTIONS if name in patch and name in config), "")):
+        raise SpecError([(twice, f"is also set as executor_config.{twice}: keep one of them")])
+    if (
+        patch.get("executor", executor) == "shell"
+        and isinstance(patch.get("command"), str)
+        and isinstance(config, dict)
+    ):
+        patch = {**patch, "executor_config": {"shell": True, **config}}
+    return _nest(patch, ALL_OPTIONS)
+
+
+def _nest(job: dict[str, Any], fields: Iterable[str]) -> dict[str, Any]:
+    for field in fields:
         if field in job and isinstance(config := job.get("executor_config") or {}, dict):
             job = {**job, "executor_config": {**config, field: job[field]}}
             del job[field]
@@ -30,7 +56,7 @@ def expand_script(job: dict[str, Any]) -> dict[str, Any]:
     """Return a job's JSON object with its script in the stored place. A script's default executor is `shell`."""
     if job.get("script", "") is None:
         job = {field: value for field, value in job.items() if field != "script"}
-    job = nest_script(job)
+    job = _nest(job, _SCRIPT_FIELDS)
     has_script = isinstance(config := job.get("executor_config"), dict) and _script_option(config)
     return {**job, "executor": "shell"} if has_script and not job.get("executor") else job
 

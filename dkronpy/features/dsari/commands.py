@@ -10,6 +10,7 @@ from dkronpy.console.context import CommandContext, UsageError
 from dkronpy.console.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
+    from dkronpy.api.base.known_names import ANY_NAMES
     from dkronpy.features.dsari.jobs import JobDirectoryContent
 
 _HELP_DETAILS = "The default DIR is dsari's: $DSARI_HOME/etc, ~/.dsari/etc, /usr/local/etc/dsari or /etc/dsari."
@@ -59,7 +60,7 @@ def _read_directory(arguments: Namespace) -> JobDirectoryContent:
 
     directory: Path = arguments.directory or default_directory()
     try:
-        return load_job_directory(directory, source=str(directory), now=time.time_ns())
+        return load_job_directory(directory, ANY_NAMES, source=str(directory), now=time.time_ns())
     except DsariConfigError as error:
         problems = tuple(map(str, error.problems))
         raise UsageError(f"the job directory {directory} is invalid", problems) from error

@@ -32,7 +32,8 @@ class DsariFeature(Feature):
         self._directory: JobWatcher | None = None
         if settings.job_dir is not None:
             delete = settings.job_dir_remove is JobDirRemove.DELETE
-            directory = JobWatcher(settings.job_dir.absolute(), node, host.catalog, delete=delete)
+            path = settings.job_dir.absolute()
+            directory = JobWatcher(path, node, host.catalog, keeps_files=host.history.keeps_files, delete=delete)
             host.metrics.registry.register(JobDirectoryGauges(lambda: directory.report))
             self._directory = directory
             self.tasks = [*self.tasks, directory.run]

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from dkronpy.api.base.known_names import names_in
 from dkronpy.core.model.job import Job, count_dependents
 from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.core.values.units import TimeNs
@@ -216,7 +217,7 @@ class JobWatcher:
     """Follows one server's job directory. With `delete`, jobs that disappear are deleted
     instead of disabled."""
 
-    def __init__(self, path: Path, node: str, catalog: Catalog, *, delete: bool = False) -> None:
+    def __init__(self, path: Path, node: str, catalog: Catalog, *, keeps_files: bool, delete: bool = False) -> None:
         self.report = SourceReport(str(path))
         """The result of the last attempt."""
         self._path = path
@@ -225,6 +226,7 @@ class JobWatcher:
         self._mirror = catalog.mirror
         # Versions are dated by the system's clock, because that clock also dates this server's files.
         self._versions = DirectoryVersions(catalog.store, catalog.mirror, time.time_ns)
+        self._keeps_files = keeps_files
         self._delete = delete
         self._threads = DaemonThreadPool(f"the job directory {path}")
         self._reload = asyncio.Event()
@@ -242,13 +244,17 @@ class JobWatcher:
         await self._mirror.loaded.wait()
         previous: object = None
         applied: object = None
+        names: object = None
         force = False
         while True:
             force = force or self._reload.is_set()
             self._reload.clear()
             current = await self._threads.run(directory_signature, self._path, self._included)
+            if self.report.state is SourceState.REFUSED and names != self._count_names():
+                applied = None
             # The files must be the same in two polls in a row, so that a save in progress is not read.
             if force or (current == previous and current != applied):
+                names = self._count_names()
                 if await self._sync(force=force):
                     applied = current
                     force = False
@@ -310,18 +316,17 @@ class JobWatcher:
 
     def _read(self) -> JobDirectoryContent:
         """Read and check everything. Runs in a thread, because it can take seconds. Raises DsariConfigError."""
-        # The tables are copied because the event loop changes them while this thread reads.
+        # The table is copied because the event loop changes it while this thread reads.
         stored = [job.value for job in self._mirror.jobs.copy().values()]
-        calendars = {name for name, each in self._mirror.calendars.copy().items() if each.value.calendar is not None}
-        channels = self._mirror.table(CHANNELS).copy()
-        return load_job_directory(
-            self._path,
-            source=self.report.directory,
-            now=self._catalog.now(),
-            stored=stored,
-            calendars=calendars,
-            channels=channels,
-        )
+        names = names_in(self._mirror, self._mirror.table(CHANNELS), keeps_files=self._keeps_files)
+        source = self.report.directory
+        return load_job_directory(self._path, names, source=source, now=self._catalog.now(), stored=stored)
+
+    def _count_names(self) -> tuple[object, ...]:
+        """Return a value that changes when something is created that a refused job may have lacked."""
+        mirror = self._mirror
+        tables = (mirror.calendars, mirror.table(CHANNELS), mirror.concurrency_groups, mirror.roles, mirror.secrets)
+        return *map(len, tables), mirror.settings
 
     def _report(self, state: SourceState, content: JobDirectoryContent | None, problems: Iterable[str]) -> None:
         old = self.report

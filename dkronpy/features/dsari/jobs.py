@@ -1,12 +1,14 @@
 """Converts jobs in the format of the scheduler dsari into dkronpy's jobs, for job directories and `dkron import`."""
 
 import json
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from dkronpy.api.base.known_names import KnownNames, with_names
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.validation import find_warnings, merge_patch, validate_job
 from dkronpy.core.model import names as job_names
 from dkronpy.core.model.job import Concurrency, HashMethod, Job
@@ -83,13 +85,7 @@ class JobDirectoryContent(NamedTuple):
 
 
 def load_job_directory(
-    directory: Path,
-    *,
-    source: str,
-    now: TimeNs,
-    stored: Iterable[Job] = (),
-    calendars: Container[str] | None = None,
-    channels: Container[str] | None = None,
+    directory: Path, names: KnownNames, *, source: str, now: TimeNs, stored: Iterable[Job] = ()
 ) -> JobDirectoryContent:
     """Read and check a job directory. Its jobs belong to `source`. `stored` are the cluster's jobs. Raises
     DsariConfigError with all problems."""
@@ -97,6 +93,7 @@ def load_job_directory(
     config = parse_config(merged)
     known = {job.name: job for job in stored}
     converted = convert_jobs(config, [job for job in known.values() if source in (job.source, job.removed_from)], known)
+    names = names.for_batch()._replace(groups=with_names(names.groups, config.groups))
     jobs: dict[str, Job] = {}
     problems: list[DsariProblem] = []
     warnings = [*config.warnings]
@@ -104,7 +101,7 @@ def load_job_directory(
         old = known.get(document.name)
         try:
             # A time in the past is checked below, because it is not always an error.
-            job = validate_job(document.value, now=0, old=old, calendars=calendars, channels=channels, foreign=True)
+            job = validate_job(document.value, Dialect.FOREIGN, names, now=0, old=old)
         except SpecError as error:
             problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
             continue

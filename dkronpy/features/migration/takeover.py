@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from dkronpy.api.base.known_names import ANY_NAMES
 from dkronpy.api.jobs.restore import JobBackup
 from dkronpy.cluster.config import TakeOver
 from dkronpy.core.model.faults import StartError
@@ -141,7 +142,9 @@ class DkronTakeover(Writer):
     async def _import_data(self, data: DkronData, *, catch_up: bool) -> None:
         """Write the jobs and executions. With `catch_up`, the fires since Dkron stopped are still due."""
         jobs = await asyncio.to_thread(convert_dump, data.dump, now=self._now())
-        backup = await asyncio.to_thread(JobBackup, (job.document for job in jobs if not job.problem), self._mirror)
+        backup = await asyncio.to_thread(
+            JobBackup, (job.document for job in jobs if not job.problem), self._mirror, ANY_NAMES
+        )
         since = _unfired_since(data, jobs) if catch_up else {}
         try:
             await backup.store(self._host.catalog.jobs, by=EDIT_AUTHOR, since=since)

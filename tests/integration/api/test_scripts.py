@@ -5,12 +5,13 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api.jobs.validation import validate_job
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, TriggerOrigin
 from dkronpy.core.values.fields import SpecError
 from tests.integration.api.conftest import problem
 from tests.support.agents.api_node import ApiNode
 from tests.support.agents.signed_in import SignedIn
+from tests.support.valid_job import valid_job
 
 JOB = {"name": "a", "schedule": "@daily"}
 
@@ -41,7 +42,7 @@ async def test_a_wrong_guess_gets_the_fix(api: TestClient, fields: dict[str, Any
 
 def test_a_restore_stores_no_name_of_a_file() -> None:
     with pytest.raises(SpecError, match="script_file"):
-        validate_job({**JOB, "script_file": "notes.txt"}, now=0, restoring=True)
+        valid_job({**JOB, "script_file": "notes.txt"}, Dialect.BACKUP)
 
 
 async def test_roles_apply_to_a_trial_as_to_the_saved_job(signed_in: SignedIn) -> None:

@@ -22,7 +22,6 @@ from dkronpy.agent.features import FEATURE_KINDS, FEATURES
 from dkronpy.api.app import create_application
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.services import Services
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.leader.renames import Renamer
@@ -55,6 +54,7 @@ from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from tests.support.agents.host import fake_host
 from tests.support.storage.memory_history import MemoryHistory
 from tests.support.storage.memory_store import MemoryStore
+from tests.support.valid_job import valid_job
 
 NODE = "node1"
 
@@ -326,7 +326,7 @@ async def _serve(directory: Path, port: int, jobs: int) -> None:
                 "executor_config": {"command": "date"},
                 "tags": {"dkron_server": "true:1"},
             }
-            await node.catalog.jobs.put(validate_job(job, now=0), by="test")
+            await node.catalog.jobs.put(valid_job(job), by="test")
             run = Execution(f"job{number}", GROUP, 1, NODE, ExecutionState.SUCCESS, started=GROUP, finished=GROUP + 1)
             if number % 2:
                 await node.finish(run, b"some output\n")

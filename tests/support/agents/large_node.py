@@ -17,7 +17,6 @@ import msgspec
 import uvloop
 from aiohttp import web
 
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.records import RunRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
@@ -28,6 +27,7 @@ from dkronpy.storage.store.embedded.store import SqliteStore
 from tests.support.agents.api_node import NODE, ApiNode, api_node
 from tests.support.forked import ROOT
 from tests.support.processes import HOST, free_port
+from tests.support.valid_job import valid_job
 from tests.support.waiting import until
 
 JOBS = 10_000
@@ -77,7 +77,7 @@ async def _define(node: ApiNode, count: int) -> None:
                 "executor_config": {"command": "date"},
                 "tags": {"server": "true:1"},
             }
-            job = msgspec.structs.replace(validate_job(spec, now=since), since=since, created=since)
+            job = msgspec.structs.replace(valid_job(spec, now=since), since=since, created=since)
             status = JobStatus.FAILED if number % 20 == 19 else JobStatus.SUCCESS
             state = JobState(adopted=since, success_count=95, error_count=5, last_success=since, status=status)
             written += [Put(node.keys.job(job.name), encode(job)), Put(node.keys.state(job.name), encode(state))]

@@ -6,11 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, merge_patch, validate_job
+from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, merge_patch
 from dkronpy.core.options import executors
 from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
 from dkronpy.core.values.fields import SpecError
 from tests.support.mentions import Mentions
+from tests.support.valid_job import valid_job
 
 JOB: dict[str, Any] = {
     "name": "a",
@@ -47,9 +49,9 @@ def test_merge_examples_of_the_rfc(target: Any, patch: Any, result: Any) -> None
 
 @given(st.dictionaries(st.sampled_from(["owner", "schedule", "displayname"]), st.text("ab", max_size=3)))
 def test_merging_the_same_values_changes_nothing(fields: dict[str, str]) -> None:
-    job = validate_job({**JOB, **fields, "schedule": "@manually", "every_node": False}, now=0)
+    job = valid_job({**JOB, **fields, "schedule": "@manually", "every_node": False})
     for patch in (job.to_document(), {}):
-        assert validate_job(apply_job_patch(job, patch), now=0) == job
+        assert valid_job(apply_job_patch(job, patch)) == job
 
 
 @pytest.mark.parametrize(
@@ -68,27 +70,27 @@ def test_recognises_schedules_in_the_past(schedule: str, now: int, past: bool) -
     data = {**JOB, "schedule": schedule}
     if past:
         with pytest.raises(SpecError, match="past"):
-            validate_job(data, now=now)
-        old = validate_job(data, now=0)
-        assert validate_job({**data, "owner": "me"}, now=now, old=old).owner == "me"
+            valid_job(data, now=now)
+        old = valid_job(data)
+        assert valid_job({**data, "owner": "me"}, now=now, old=old).owner == "me"
         with pytest.raises(SpecError, match="past"):
-            validate_job({**data, "timezone": "UTC"}, now=now, old=old)
+            valid_job({**data, "timezone": "UTC"}, now=now, old=old)
     else:
-        validate_job(data, now=now)
+        valid_job(data, now=now)
 
 
 def test_processors_are_checked_when_they_are_written() -> None:
     unknown = {**JOB, "processors": {"kafka": {"topic": "a"}}}
     with pytest.raises(SpecError, match=r"processors\.kafka: is unknown"):
-        validate_job(unknown, now=0)
-    stored = validate_job(unknown, now=0, restoring=True)
-    assert validate_job(apply_job_patch(stored, {"owner": "me"}), now=0, old=stored).owner == "me"
+        valid_job(unknown)
+    stored = valid_job(unknown, Dialect.BACKUP)
+    assert valid_job(apply_job_patch(stored, {"owner": "me"}), old=stored).owner == "me"
     with pytest.raises(SpecError, match=r"processors\.kafka: is unknown"):
-        validate_job(apply_job_patch(stored, {"processors": {"kafka": {"topic": "b"}}}), now=0, old=stored)
+        valid_job(apply_job_patch(stored, {"processors": {"kafka": {"topic": "b"}}}), old=stored)
 
 
 def test_times_without_an_offset_are_in_the_zone_of_the_job() -> None:
-    job = validate_job({**JOB, "timezone": "Europe/Berlin", "starts_at": "2027-01-01 09:00"}, now=0)
+    job = valid_job({**JOB, "timezone": "Europe/Berlin", "starts_at": "2027-01-01 09:00"})
     assert job.to_document()["starts_at"] == "2027-01-01T08:00:00Z"
 
 
@@ -124,10 +126,10 @@ def test_times_without_an_offset_are_in_the_zone_of_the_job() -> None:
 def test_refuses_likely_mistakes_in_a_command(config: dict[str, Any], found: str | None) -> None:
     data = {**JOB, "executor_config": config}
     if found is None or "mem_limit" in config:  # A run with too little memory says why it failed.
-        problems = find_warnings(validate_job(data, now=0))
+        problems = find_warnings(valid_job(data))
     else:
         with pytest.raises(SpecError) as refusal:
-            validate_job(data, now=0)
+            valid_job(data)
         problems = refusal.value.errors
     assert [message == Mentions(found or "") for _, message in problems] == [True] * bool(found)
 
@@ -146,14 +148,14 @@ def test_refuses_likely_mistakes_in_a_command(config: dict[str, Any], found: str
     ],
 )
 def test_warns_of_a_schedule_without_a_fire_in_the_jobs_period(fields: dict[str, Any], warned: bool) -> None:
-    job = validate_job({**JOB, "schedule": "@at 2050-01-01T00:00:00Z", **fields}, now=0, foreign=True)
+    job = valid_job({**JOB, "schedule": "@at 2050-01-01T00:00:00Z", **fields}, Dialect.FOREIGN)
     assert find_warnings(job) == [("schedule", Mentions("starts_at … expires_at"))] * warned
 
 
 @pytest.mark.parametrize("ephemeral", [True, False])
 def test_an_ephemeral_job_in_the_past_may_have_run_already(ephemeral: bool) -> None:
     with pytest.raises(SpecError) as refusal:
-        validate_job({**JOB, "schedule": "@at 1970-01-01T00:00:01Z", "ephemeral": ephemeral}, now=2 * SECOND)
+        valid_job({**JOB, "schedule": "@at 1970-01-01T00:00:01Z", "ephemeral": ephemeral}, now=2 * SECOND)
     [(field, message)] = refusal.value.errors
     assert (field, "has already run" in message) == ("schedule", ephemeral)
 
@@ -169,22 +171,22 @@ def box() -> None:
 @pytest.mark.usefixtures("box")
 def test_warns_of_mistakes_that_every_executor_makes_possible() -> None:
     config = {"command": "ls\N{NO-BREAK SPACE}-l $HOME | wc", "env": {"A": "$PATH"}, "mem_limit": 512}
-    job = validate_job({**JOB, "executor": "box", "executor_config": config}, now=0, foreign=True)
+    job = valid_job({**JOB, "executor": "box", "executor_config": config}, Dialect.FOREIGN)
     assert [(field, message[:10]) for field, message in find_warnings(job)] == [
         ("executor_config.mem_limit", "512B is le"),
         ("executor_config.env", "$PATH in t"),
         ("executor_config.command", "contains '"),
     ]
-    assert find_warnings(validate_job({**JOB, "executor": "external", "executor_config": config}, now=0)) == []
+    assert find_warnings(valid_job({**JOB, "executor": "external", "executor_config": config})) == []
 
 
 def test_an_invalid_limit_is_refused_unless_it_is_stored() -> None:
     data = {**JOB, "executor_config": {"command": "date", "nice": "low"}}
     with pytest.raises(SpecError) as refusal:
-        validate_job(data, now=0)
+        valid_job(data)
     assert [field for field, _ in refusal.value.errors] == ["executor_config.nice"]
-    stored = validate_job(data, now=0, restoring=True)
-    assert [field for field, _ in find_warnings(validate_job(data, now=0, old=stored))] == ["executor_config.nice"]
+    stored = valid_job(data, Dialect.BACKUP)
+    assert [field for field, _ in find_warnings(valid_job(data, old=stored))] == ["executor_config.nice"]
 
 
 @pytest.mark.parametrize(
@@ -197,18 +199,18 @@ def test_an_invalid_limit_is_refused_unless_it_is_stored() -> None:
 )
 def test_schedules_and_blackouts_share_one_budget_that_stored_jobs_may_exceed(rule: str, count: int, fix: str) -> None:
     text = "DTSTART:20260101 RRULE:FREQ=DAILY" + f" RRULE:{rule}" * count
-    assert validate_job({**JOB, "schedule": text}, now=0)
+    assert valid_job({**JOB, "schedule": text})
     data = {**JOB, "schedule": text, "blackouts": [{"schedule": text, "duration": "1s"}]}
     with pytest.raises(SpecError) as refusal:
-        validate_job(data, now=0)
+        valid_job(data)
     assert refusal.value.errors == [("blackouts.0.schedule", Mentions(fix))]
-    stored = validate_job(data, now=0, restoring=True)
-    assert validate_job({**data, "owner": "me"}, now=0, old=stored).owner == "me"
+    stored = valid_job(data, Dialect.BACKUP)
+    assert valid_job({**data, "owner": "me"}, old=stored).owner == "me"
 
 
 def test_an_unknown_zone_in_a_rule_is_an_error_of_its_schedule() -> None:
     text = "DTSTART;TZID=Nowhere:20260101T000000 RRULE:FREQ=DAILY"
     fields = {"schedule": text, "schedules": [{"schedule": text}], "blackouts": [{"schedule": text, "duration": "1h"}]}
     with pytest.raises(SpecError) as refusal:
-        validate_job({**JOB, **fields}, now=0)
+        valid_job({**JOB, **fields})
     assert [field for field, _ in refusal.value.errors] == ["schedule", "schedules.0.schedule", "blackouts.0.schedule"]

@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.dependency import DependencyLoopError, topological_layers
 from dkronpy.core.model.job import parse_job
 from dkronpy.core.model.names import matches_any_pattern
@@ -17,6 +16,7 @@ from dkronpy.core.options.http import parse_http
 from dkronpy.core.values.fields import SpecError
 from dkronpy.util.files.documents import parse_single_document
 from dkronpy.util.files.text import FormatError
+from tests.support.valid_job import valid_job
 
 MANY = 1_000_000
 
@@ -51,10 +51,10 @@ def test_the_ranges_in_a_pattern_have_a_budget(pattern: str, valid: bool) -> Non
     config = {"method": "GET", "url": "http://a/", "expectBody": pattern}
     job = {"name": "a", "schedule": "@daily", "executor": "http", "executor_config": config}
     with nullcontext() if valid else pytest.raises(SpecError, match="too many wide ranges"):
-        validate_job(job, now=0)
+        valid_job(job)
     # A job that an earlier release has stored still runs, and its other options can be edited.
     assert parse_http(config).body_pattern is not None
-    edited = validate_job(job | {"executor_config": config | {"method": "PUT"}}, now=0, old=parse_job(job))
+    edited = valid_job(job | {"executor_config": config | {"method": "PUT"}}, old=parse_job(job))
     assert edited.executor_config["method"] == "PUT"
 
 

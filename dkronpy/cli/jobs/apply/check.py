@@ -4,6 +4,8 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
+from dkronpy.api.base.known_names import ANY_NAMES
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.file_checks import check_job, find_former_names, strict_message
 from dkronpy.api.jobs.validation import order_in_batches, validate_job
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
@@ -69,7 +71,7 @@ def check_new_job(data: dict[str, Any], now: int = 0) -> tuple[Job, Problems]:
     """Return a job and its warnings. Raises SpecError. By default no time is past, because a server keeps a job whose
     time has come, and its file must not begin to fail then."""
     hidden = find_marker_fields(data)
-    job, warnings = check_job(data, None, partial(validate_job, now=now, unchecked=hidden))
+    job, warnings = check_job(data, None, partial(validate_job, dialect=Dialect.OFFLINE, known=ANY_NAMES, now=now))
     pairs = [(field, message) for field, message in warnings if field not in hidden]
     return job, pairs + [(field, _HIDDEN_WARNING) for field in hidden if field not in job.intended]
 

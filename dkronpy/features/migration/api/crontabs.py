@@ -1,16 +1,17 @@
 """POST /v1/crontab/preview: the jobs that the lines of a crontab would become."""
 
 from collections import Counter
-from collections.abc import Container
 from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp.web import Request
 
+from dkronpy.api.base.known_names import ANY_NAMES, KnownNames
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import FieldErrorSchema, parse_field
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.visibility import Visibility
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.schedules import FireSchema, describe_schedule, next_fires
 from dkronpy.api.jobs.validation import find_warnings, validate_job
 from dkronpy.core.model.auth.roles import Permission
@@ -88,23 +89,23 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         stored = [job.value for job in visibility.jobs.values()]
         system, cron, question, lines = await _READER_THREAD.run(read_pasted, pasted, stored)
         uses = Counter(line.job.get("name") for line in lines)
-        secrets = self._context.usable_secrets(request)
+        known = ANY_NAMES._replace(secrets=self._context.usable_secrets(request))  # The rest is only noted.
         rows = [
-            await self._describe(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
+            await self._describe(line, visibility, known, shared=uses[line.job.get("name")] > 1)
             async for line in cooperatively(lines)
         ]
         return CrontabPreviewSchema(system, cron.value, question or None, rows)
 
     async def _describe(
-        self, line: PastedLine, visibility: Visibility, secrets: Container[str], shared: bool
+        self, line: PastedLine, visibility: Visibility, known: KnownNames, shared: bool
     ) -> CrontabLineSchema:
-        """Validate a line's job. The caller may use the `secrets`. `shared` says that another line has its name."""
+        """Validate a line's job. `shared` says that another line has its name."""
         row = CrontabLineSchema(line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, [])
         if line.problem:
             return msgspec.structs.replace(row, errors=[FieldErrorSchema("", line.problem)])
         now = self._now()
         try:
-            job = validate_job(line.job, now=now, secrets=secrets)
+            job = validate_job(line.job, Dialect.OWN, known, now=now)
         except SpecError as error:
             return msgspec.structs.replace(row, errors=[FieldErrorSchema(*each) for each in error.errors])
         errors = [*self._context.scope_of(visibility).refusals(None, job)]

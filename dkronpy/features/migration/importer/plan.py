@@ -11,6 +11,8 @@ from enum import StrEnum
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
+from dkronpy.api.base.known_names import ANY_NAMES
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.client import Client, Job, NotFound, Refused
 from dkronpy.core.model import job as model
@@ -192,7 +194,8 @@ def _plan_job(
     try:
         # Parsing is skipped if the server already shows the job as the import writes it.
         if stored is None or _differences(stored, with_defaults):
-            new = validate_job(job.document, now=0, restoring=job.origin in ("Dkron", "dkronpy"), foreign=True)
+            dialect = Dialect.BACKUP if job.origin in ("Dkron", "dkronpy") else Dialect.FOREIGN
+            new = validate_job(job.document, dialect, ANY_NAMES, now=0)
         if not _COUNTER_FIELDS.isdisjoint(job.document):
             plan.has_stale_counters = _has_stale_counters(stored, parse_counters(job.document))
     except SpecError as error:

@@ -10,6 +10,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.known_names import ANY_NAMES
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.requests import as_object
 from dkronpy.api.base.responses import parse_field
@@ -242,7 +243,7 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         context = self._context
         visibility = self._visibility_of(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
-        checked, _ = await validate_jobs(context, visibility, spec.jobs, calendars)
+        checked, _ = await validate_jobs(context, visibility, spec.jobs, ANY_NAMES._replace(calendars=calendars))
         current = await context.compiled_definitions(request)
         new_names = {plan.former_name: name for name, plan in checked.items() if plan.former_name}
         finished = [name async for name, job in cooperatively(current.items()) if is_spent(self._mirror, job)]

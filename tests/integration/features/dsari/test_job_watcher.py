@@ -45,7 +45,7 @@ async def node(tmp_path: Path) -> AsyncIterator[ApiNode]:
 
 
 def directory(node: ApiNode, path: Path, name: str = "n1", source: str = "", *, delete: bool = False) -> JobWatcher:
-    made = JobWatcher(path, name, node.catalog, delete=delete)
+    made = JobWatcher(path, name, node.catalog, keeps_files=True, delete=delete)
     if source:  # the same path on another machine
         made.report = SourceReport(source)
     return made
@@ -491,7 +491,7 @@ async def test_no_directory_content_stops_the_server(
     one = directory(node, path)
     async with running(one):
         with monkeypatch.context() as broken:
-            broken.setattr(module, "load_job_directory", lambda path, **_: path.nothing)
+            broken.setattr(module, "load_job_directory", lambda path, *_, **__: path.nothing)
             await eventually(lambda: one.report.state is SourceState.REFUSED)
         assert "has no attribute 'nothing'" in one.report.problems[0]
         one.reload()
@@ -539,3 +539,16 @@ async def test_a_finished_ephemeral_job_stays(node: ApiNode, tmp_path: Path) -> 
         # If the leader deleted the job, the next reading would create it again, and it would run twice.
         assert (await node.catalog.jobs.delete_ephemeral({"a": stored.value.since})).keys() == {"a"}
         assert node.mirror.jobs["a"] == stored
+
+
+async def test_a_directory_that_names_a_missing_group_is_refused_until_that_exists(node: ApiNode, tmp_path: Path):
+    path = tmp_path / "etc"
+    extra = {"approval": "finance", "concurrency_groups": ["db"], "executor_config": {"env": {"A": {"secret": "key"}}}}
+    write(path, {"jobs": {"b": {"command": "b", "dkron": extra}}})
+    one = directory(node, path)
+    async with running(one):
+        await eventually(lambda: len(one.report.problems) == 3)
+        write(path, {"jobs": {"b": {"command": "b", "dkron": {"concurrency_groups": ["db"]}}}})
+        await eventually(lambda: len(one.report.problems) == 1)
+        await node.catalog.groups.define("db", 1, "", by="test")
+        await eventually(lambda: held(node) == {"b": "b"})

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.planner.timing.backlog import split_by_definition
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
@@ -26,6 +25,7 @@ from dkronpy.features.migration.sources.cron.driver import CronDriver
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 from tests.simulation.world import World
 from tests.support.migration.real_cron import MINUTE, NEEDS, RealCron
+from tests.support.valid_job import valid_job
 from tests.support.waiting import until
 
 pytestmark = [NEEDS, pytest.mark.timeout(3600)]
@@ -87,7 +87,7 @@ class Beside(World):
         for name, mapped in zip(names, read_crontabs([crontab]), strict=True):
             changes = PLANTED[name][1] if name in PLANTED else {}
             document = mapped.document | {"name": name, "timezone": ZONE, "shadow": True} | changes
-            self.put(validate_job(document, now=self.now))
+            self.put(valid_job(document, now=self.now))
             assert mapped.counterpart is not None
             self.moves[name], self.records[name] = Migration(mapped.counterpart, self.now), ComparisonRecord(self.now)
 

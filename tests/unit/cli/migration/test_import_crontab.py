@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.features.migration.sources.cron import files
 from dkronpy.features.migration.sources.cron.importer import CRON_PATH
 from tests.support.outside.fake_api import FakeServer, Request
+from tests.support.valid_job import valid_job
 from tests.unit.cli.conftest import Dkron, mentions
 
 
@@ -25,7 +25,7 @@ def jobs(server: FakeServer) -> dict[str, Any]:
     kept: dict[str, Any] = {}
 
     def restore(request: Request) -> list[Any]:
-        kept.update({job["name"]: validate_job(job, now=0).to_document() for job in request.body})
+        kept.update({job["name"]: valid_job(job).to_document() for job in request.body})
         return []
 
     server.on("GET", "/v1/jobs", lambda request: [] if "counterpart" in request.query else [*kept.values()])

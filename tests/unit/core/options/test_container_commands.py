@@ -2,23 +2,24 @@
 
 import pytest
 
-from dkronpy.api.jobs.validation import find_warnings, validate_job
+from dkronpy.api.jobs.validation import find_warnings
 from dkronpy.core.values.fields import SpecError
 from dkronpy.executors import Context, found
 from dkronpy.executors.docker.options import build_container_config
 from dkronpy.executors.ecs.task import build_run_request
 from dkronpy.executors.kubernetes.monitor import build_image_template
 from tests.support.mentions import Mentions
+from tests.support.valid_job import valid_job
 
 found.installed()
 LEAST = {"docker": {"image": "alpine"}, "kubernetes": {"image": "alpine"}, "ecs": {"taskdefName": "report"}}
 COMMAND = {"docker": "command", "kubernetes": "command", "ecs": "overrides"}
 
 
-def job(executor, command, checks=(), **options):
+def job(executor, command, **options):
     config = {**LEAST[executor], COMMAND[executor]: command, **options}
     data = {"name": "a", "schedule": "@daily", "executor": executor, "executor_config": config}
-    return validate_job(data, now=0, **dict(checks))
+    return valid_job(data)
 
 
 def argv(executor, command, entrypoint=(), **options):

@@ -10,6 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from dkronpy.api.base.known_names import ANY_NAMES
 from dkronpy.core.model.job import Concurrency, HashMethod, Job
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.shell import ShellConfig
@@ -32,7 +33,7 @@ def write(directory: Path, files: Files) -> Path:
 
 
 def jobs_of(directory: Path) -> dict[str, Job]:
-    return load_job_directory(directory, source="/dir", now=0).jobs
+    return load_job_directory(directory, ANY_NAMES, source="/dir", now=0).jobs
 
 
 def jobs(tmp_path: Path, config: str | dict[str, Any]) -> dict[str, Job]:
@@ -54,7 +55,7 @@ def problems_of(tmp_path: Path, files: Files) -> list[str]:
 def warnings(tmp_path: Path, config: str) -> list[str]:
     return [
         str(warning)
-        for warning in load_job_directory(write(tmp_path, {"dsari.yaml": config}), source="", now=0).warnings
+        for warning in load_job_directory(write(tmp_path, {"dsari.yaml": config}), ANY_NAMES, source="", now=0).warnings
     ]
 
 
@@ -62,7 +63,7 @@ def test_a_shadow_stays_one_until_the_directory_says_otherwise(tmp_path: Path) -
     stored: list[Job] = []
     for extra, shadow in (("{shadow: true}", True), ("{}", True), ("{shadow: false}", False)):
         write(tmp_path, {"dsari.yaml": f"jobs: {{a: {{command: [date], dkron: {extra}}}}}"})
-        stored = [*load_job_directory(tmp_path, source="/dir", now=0, stored=stored).jobs.values()]
+        stored = [*load_job_directory(tmp_path, ANY_NAMES, source="/dir", now=0, stored=stored).jobs.values()]
         assert [job.shadow for job in stored] == [shadow]
 
 
@@ -612,7 +613,7 @@ def test_a_one_time_job_that_has_deleted_itself_does_not_make_its_directory_inva
     def load(**fields):
         once = {"command": ["true"], "dkron": {"schedule": "@at 1970-01-01T00:00:01Z", **fields}}
         config = json.dumps({"jobs": {"other": {"command": ["true"]}, "once": once}})
-        return load_job_directory(write(tmp_path, {"dsari.json": config}), source="/dir", now=10**10)
+        return load_job_directory(write(tmp_path, {"dsari.json": config}), ANY_NAMES, source="/dir", now=10**10)
 
     content = load(ephemeral=True)
     assert content.jobs.keys() == {"other"}

@@ -10,6 +10,7 @@ import pytest
 from dateutil.rrule import rrulestr
 from msgspec.structs import replace
 
+from dkronpy.api.base.known_names import ANY_NAMES
 from dkronpy.core.model.job import Job
 from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule import upcoming_fires
@@ -23,7 +24,7 @@ WINTER, SUMMER = datetime(2027, 1, 5, tzinfo=UTC), datetime(2027, 5, 5, tzinfo=U
 def loaded(directory: Path, rule: str, timezone: str, *stored: Job) -> JobDirectoryContent:
     job = {"command": "true", "schedule": f"RRULE:FREQ={rule}", "schedule_timezone": timezone}
     (directory / "dsari.json").write_text(json.dumps({"jobs": {"nightly": job}}))
-    return load_job_directory(directory, source="here", now=0, stored=stored)
+    return load_job_directory(directory, ANY_NAMES, source="here", now=0, stored=stored)
 
 
 def fires(job: Job, after: datetime, count: int) -> list[datetime]:

@@ -2,17 +2,17 @@
 
 from typing import Any
 
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.client import Client
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.features.migration.importer.preview import FirePreviewer
 from tests.support.outside.fake_api import FakeServer, Request, serving
+from tests.support.valid_job import valid_job
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")
 
 
 def fires(server: FakeServer, **fields: Any) -> list[str]:
-    job = validate_job({"name": "a", "executor": "shell", "executor_config": {"command": "a"}, **fields}, now=0)
+    job = valid_job({"name": "a", "executor": "shell", "executor_config": {"command": "a"}, **fields})
     with Client(server.url) as client:
         return [fire["local"] for fire in FirePreviewer(client, NOW).next_fires(job.to_document())]
 

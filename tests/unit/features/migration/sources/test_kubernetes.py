@@ -7,7 +7,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.options.executors import check_executor_config
 from dkronpy.core.values.times import parse_rfc3339
 from dkronpy.core.values.units import SECOND
@@ -18,6 +17,7 @@ from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.sources.kubernetes.importer import keep_stored_names, parse_manifests, read_cron_jobs
 from dkronpy.util.files.documents import VerbatimFloat
 from tests.support.migration.readings import command_of, fires_here, kinds
+from tests.support.valid_job import valid_job
 
 installed()
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")
@@ -335,7 +335,7 @@ def load(jobs: dict[str, Any], *full_names: str, prefix: str = "") -> list[str]:
         document["metadata"]["namespace"], _, document["metadata"]["name"] = full_name.partition("/")
     named = keep_stored_names(read_cron_jobs(documents, prefix, ""), jobs.values(), prefix)
     for job in named:
-        jobs.setdefault(job.name, validate_job(job.document, now=0).to_document())
+        jobs.setdefault(job.name, valid_job(job.document).to_document())
     return [job.name for job in named]
 
 

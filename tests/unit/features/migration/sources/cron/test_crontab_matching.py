@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.jobs.validation import validate_job
 from dkronpy.features.migration.importer.imported_job import with_target_tags
 from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
 from dkronpy.features.migration.sources.cron.matching import CrontabImportScope, match_jobs
+from tests.support.valid_job import valid_job
 
 Jobs = dict[str, Any]
 TAGS = {"node": "db1"}
@@ -23,7 +23,7 @@ def load(
     named, gone = match_jobs(found, jobs.values(), CrontabImportScope([name], tags, prefix))
     for job in named:
         if not job.problem:
-            jobs.setdefault(job.name, validate_job(job.document, now=0).to_document())
+            jobs.setdefault(job.name, valid_job(job.document).to_document())
     commands = (job.document["metadata"]["imported_command"] if job.document else job.problem for job in named)
     return dict(zip(commands, (job.name for job in named), strict=True)), [job.name for job in gone]
 
@@ -132,8 +132,8 @@ def test_equal_commands_are_told_apart_by_their_times() -> None:
 
 
 def test_other_crontabs_are_left_alone() -> None:
-    jobs: Jobs = {"x": validate_job({"name": "x", "schedule": "@daily", "executor": "http", "executor_config": {
-        "method": "GET", "url": "http://a/"}}, now=0).to_document()}  # fmt: skip
+    jobs: Jobs = {"x": valid_job({"name": "x", "schedule": "@daily", "executor": "http", "executor_config": {
+        "method": "GET", "url": "http://a/"}}).to_document()}  # fmt: skip
     load(jobs, tab("y a"), name="other")
     load(jobs, tab("y b"), tags={"node": "db2"})
     assert load(jobs, tab("x", "y c")) == ({"x": "x", "y c": "y-3"}, [])

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.api.jobs.validation import validate_job
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.names import to_job_name
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.model.runs.execution_spec import parse_execution
@@ -16,6 +16,7 @@ from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.sources.dkron.importer import convert_dump
 from tests.support.mentions import Mentions
 from tests.support.migration.dkron_data import V1, V4_EXECUTIONS, V4_JOBS
+from tests.support.valid_job import valid_job
 
 NOW = parse_rfc3339("2026-11-21T12:34:56Z")
 ZERO = "0001-01-01T00:00:00Z"
@@ -220,7 +221,7 @@ def test_whatever_dkron_4_stores_arrives(fields: dict[str, Any], written: dict[s
     (job,) = take(v4(**{"timezone": "UTC", "schedule": "0 0 0 * * *", **fields}))
     assert {field: job.document.get(field) for field in written} == written
     assert kinds(job) == [expected]
-    assert validate_job(job.document, now=0, restoring=True).name == "job1"
+    assert valid_job(job.document, Dialect.BACKUP).name == "job1"
 
 
 def test_several_tag_counts() -> None:

@@ -1,0 +1,110 @@
+"""What the same job becomes at each door through which jobs come in."""
+
+import json
+
+import pytest
+
+from tests.integration.api.conftest import create
+
+ROUTES = {
+    "apply": ("POST", "/v1/apply", {}),
+    "create": ("PUT", "/v1/jobs/a", {"If-None-Match": "*"}),
+    "put": ("PUT", "/v1/jobs/a", {}),
+    "patch": ("PATCH", "/v1/jobs", {}),
+    "post": ("POST", "/v1/jobs", {}),
+    "restore": ("POST", "/v1/restore", {}),
+}
+OWN = ("apply", "create", "put", "patch")
+DAILY = {"name": "a", "schedule": "@daily"}
+REFUSED = None
+
+
+def shell(**options):
+    return {"executor": "shell", "executor_config": options}
+
+
+def everywhere(result):
+    return dict.fromkeys(ROUTES, result)
+
+
+def split(own, dkron, **special):
+    return dict.fromkeys(OWN, own) | {"post": dkron, "restore": dkron} | special
+
+
+TABLE = {
+    "short command": ({"command": "date | wc"}, everywhere(shell(command="date | wc", shell="true"))),
+    "short list": ({"command": ["date", "-u"], "timeout": "5 min"}, everywhere(shell(command="date -u", timeout="5m"))),
+    "short call": (
+        {"url": "http://a/", "body": {"n": 1}},
+        everywhere({"executor": "http", "executor_config": {"url": "http://a/", "method": "POST", "body": '{"n":1}'}}),
+    ),
+    "short script": ({"script": "date\n", "cwd": "/srv"}, everywhere(shell(script="date\n", cwd="/srv"))),
+    "short form's nodes": ({"command": "date"}, everywhere({"every_node": False}) | {"restore": {"every_node": True}}),
+    "long form's nodes": (shell(command="date"), split({"every_node": False}, {"every_node": True})),
+    "command in both places": (
+        {"command": "a", **shell(command="b")},
+        split(REFUSED, shell(command="b")),
+    ),
+    "no executor": ({}, split(REFUSED, {"executor": ""})),
+    "no command": ({"executor": "shell"}, split(REFUSED, {"executor": "shell"})),
+    "no node": ({**shell(command="a"), "tags": {"a": "b:0"}}, split(REFUSED, {"tags": {"a": "b:0"}})),
+    "expansion without a shell": (shell(command="ls *"), split(REFUSED, shell(command="ls *"))),
+    "redirection without a shell": (shell(command="ls > a"), split(REFUSED, shell(command="ls"))),
+    "null for an option": (
+        shell(command="a", cwd=None),
+        everywhere(shell(command="a")) | {"apply": REFUSED, "create": REFUSED},
+    ),
+    "unknown calendar": ({"command": "a", "calendars": ["none"]}, everywhere(REFUSED)),
+    "unknown role": ({"command": "a", "approval": "none"}, split(REFUSED, REFUSED, restore={})),
+    "unknown group": ({"command": "a", "concurrency_groups": ["none"]}, split(REFUSED, REFUSED, restore={})),
+    "unknown secret": ({"command": "a", "env": {"A": {"secret": "none"}}}, split(REFUSED, REFUSED, restore={})),
+}
+
+
+async def send(api, door, job):
+    """Return the job as the server shows it afterwards, or None."""
+    method, path, headers = ROUTES[door]
+    body = {"apply": {"jobs": [job]}, "restore": [job]}.get(door, job)
+    async with api.request(method, path, data=json.dumps(body), headers=headers) as response:
+        assert response.status < 500
+        await response.read()
+    stored = await api.get("/v1/jobs/a")
+    return await stored.json() if stored.ok else None
+
+
+@pytest.mark.parametrize("case", TABLE)
+async def test_table_of_doors(api, case):
+    fields, expected = TABLE[case]
+    found = {}
+    for door, wanted in expected.items():
+        stored = await send(api, door, DAILY | fields)
+        found[door] = stored and {field: stored[field] for field in wanted or ()}
+        await api.delete("/v1/jobs/a")
+    assert found == expected
+
+
+@pytest.mark.parametrize("case", TABLE)
+async def test_saving_a_job_as_it_was_read_is_no_edit(api, case):
+    for first in ("apply", "post", "restore"):
+        if stored := await send(api, first, DAILY | TABLE[case][0]):
+            for door in ("apply", "put", "patch", "post"):
+                assert await send(api, door, stored) == stored, (first, door)
+            await api.delete("/v1/jobs/a")
+
+
+async def test_saving_a_dependent_job_again_is_no_edit_although_its_parent_has_got_tags(api):
+    await create(api, "parent")
+    stored = await send(api, "put", {"name": "a", "command": "date", "depends_on": "parent"})
+    await create(api, "parent", tags={"role": "web"})
+    assert (await send(api, "put", stored))["tags"] == stored["tags"]
+
+
+async def test_a_short_job_without_a_schedule_is_manual(api):
+    assert (await send(api, "post", {"name": "a", "command": "date"}))["schedule"] == "@manually"
+
+
+async def test_a_patch_takes_the_short_form(api):
+    await create(api, "a", executor_config={"command": "date", "cwd": "/srv", "env": "A=1"})
+    patched = await send(api, "patch", {"name": "a", "command": "date | wc", "cwd": None, "env": {"B": 2}})
+    assert patched["executor_config"] == {"command": "date | wc", "shell": "true", "env": '{"A":"1","B":"2"}'}
+    assert patched["schedule"] == "@every 10s"
