@@ -31,7 +31,7 @@ class KnownNames(NamedTuple):
 
     def for_batch(self) -> KnownNames:
         """Return the names for jobs that come together. Their parents can only be checked once all have been read."""
-        return self._replace(parents=ANY_NAMES.parents)
+        return self._replace(parents=_accept_parents)
 
 
 class MatchingNames:
@@ -46,8 +46,12 @@ class MatchingNames:
         return self._test(str(name))
 
 
+def _accept_parents(_job: Job) -> Iterable[JobError]:
+    return ()
+
+
 _ALL: Final = MatchingNames(lambda _: True)
-ANY_NAMES: Final = KnownNames(_ALL, _ALL, _ALL, _ALL, _ALL, _ALL, lambda _: (), keeps_files=True)
+ANY_NAMES: Final[KnownNames] = KnownNames(_ALL, _ALL, _ALL, _ALL, _ALL, _ALL, _accept_parents, keeps_files=True)
 """For checks without a cluster, and for backups, whose jobs may come before what they name."""
 
 

@@ -70,16 +70,17 @@ def read_job(data: object, dialect: Dialect, known: KnownNames, *, now: TimeNs, 
     document, notes = translate(data, dialect)
     if dialect is not Dialect.BACKUP:
         try:
-            return _check(document, dialect, known, now, old, notes)
+            return _check(document, dialect, known, now, old, amended=False), notes
         except SpecError:  # A request is only amended if it is invalid, so that a stored job can be saved as it is.
             if not dialect.amends:
                 raise
-    return _check(amend(document, dialect, notes), dialect, known, now, old, notes)
+    job = _check(amend(document, dialect, notes), dialect, known, now, old, amended=True)
+    return job, [*notes, *check_processors(job.processors)]
 
 
 def _check(
-    data: dict[str, Any], dialect: Dialect, known: KnownNames, now: TimeNs, old: Job | None, notes: Notes
-) -> tuple[Job, Notes]:
+    data: dict[str, Any], dialect: Dialect, known: KnownNames, now: TimeNs, old: Job | None, *, amended: bool
+) -> Job:
     unchecked: Container[str] = ()
     if markers := find_marker_fields(data):
         data = data if old is None else restore_hidden_options(data, old)
@@ -96,7 +97,8 @@ def _check(
             return
         yield from _timing_errors(job, old, dialect, now, unreadable)
         yield from find_unknown_names(job, old, known)
-        yield from _processor_errors(job, old, dialect)
+        if job.processors and dialect is not Dialect.BACKUP:
+            yield from _processor_errors(job, old, only_packages=amended)
         for tag, value in job.tags.items():
             try:
                 split_tag_count(value)
@@ -114,9 +116,7 @@ def _check(
         raise SpecError([("", f"the job is too large: at most {MAX_JOB_BYTES} bytes are allowed")])
     if old is not None and old.every_node is None and job.every_node == old.runs_on_every_node and not old.tags:
         job = msgspec.structs.replace(job, every_node=None)  # The API shows None as true or false, which is no edit.
-    if dialect.amends and job.processors:
-        notes += check_processors(job.processors)
-    return job if has_shadow_field(data) else inherit_shadow(job, old), notes
+    return job if has_shadow_field(data) else inherit_shadow(job, old)
 
 
 def has_shadow_field(data: object) -> bool:
@@ -170,11 +170,9 @@ def _timing_errors(
     return [*unreadable, *errors]
 
 
-def _processor_errors(job: Job, old: Job | None, dialect: Dialect) -> executors.Problems:
-    if not job.processors or dialect is Dialect.BACKUP:
-        return []
+def _processor_errors(job: Job, old: Job | None, *, only_packages: bool) -> executors.Problems:
     changed = {name: new for name, new in job.processors.items() if old is None or old.processors.get(name) != new}
-    return check_processors({n: new for n, new in changed.items() if not dialect.amends or n in PROCESSORS.known})
+    return check_processors({n: new for n, new in changed.items() if not only_packages or n in PROCESSORS.known})
 
 
 def _with_offsets(data: dict[str, Any]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
