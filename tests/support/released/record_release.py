@@ -39,6 +39,7 @@ _RECORDS = {
     "/roles/team-a": {"level": "editor", "jobs": ["team-a-*"], "users": ["nobody"]},
 }
 _LISTS = ("/jobs", "/groups", "/calendars", "/settings", "/roles", "/channels", "/secrets", "/silences")
+_WAITING = ("/approvals", "/deleted-jobs")
 
 
 def main() -> None:
@@ -61,6 +62,7 @@ def _record_server(folder: Path, release: Path) -> Path:
         _use(agent)
         names = sorted(job["name"] for job in agent.get("/v1/jobs"))
         paths = [*_LISTS, *(f"/jobs/{name}/{part}" for part in ("executions", "changes") for name in names)]
+        paths += [*_WAITING, f"/jobs/export/executions/{agent.executions('export')[0]['id']}/files"]
         answers = {path: agent.get(f"/v1{path}") for path in paths}
         (release / "answers.json").write_text(json.dumps(answers, indent=1, ensure_ascii=False) + "\n")
         forked.dkron("backup", str(release / "backup.file"), f"--data-dir={agent.data}")
@@ -96,6 +98,9 @@ def _create(agent: Agent) -> None:
     notify = {"to": ["ops"], "on": ["failure"], "level": "urgent", "after": 3}
     agent.job("team-a-noted", "true", schedule="0 4 * * *", notes="call **Ada**", grace="10m", notify=notify)
     agent.job("watched", "echo never", schedule="0 6 * * *", shadow=True)
+    agent.job("export", 'echo 4711 > "$RETURN_FILES_DIR/sum"')
+    agent.job("pay", 'cat "$PARENT_FILES_DIR/sum"', schedule="", parent_job="export", approval="admin", same_node=True)
+    agent.job("deleted", "true")
     request = {"method": "GET", "url": f"http://127.0.0.1:{agent.port}/liveness", "expectCode": "200"}
     for job in (
         {"name": "web", "schedule": "@manually", "executor": "http", "executor_config": request},
@@ -105,8 +110,8 @@ def _create(agent: Agent) -> None:
 
 
 def _use(agent: Agent) -> None:
-    """Leave runs, a silence, a waiting trigger, a change and a rename behind."""
-    for name in ("plain", "fails", "parent", "hashed", "check", "web"):
+    """Leave runs, a silence, a waiting trigger, an open approval, a change, a rename and a deleted job behind."""
+    for name in ("plain", "fails", "parent", "hashed", "check", "web", "export"):
         agent.run(name)
     counts = {"plain": 1, "fails": 2, "parent": 1, "child": 1, "both": 1, "hashed": 1, "check": 1, "web": 1}
 
@@ -115,12 +120,14 @@ def _use(agent: Agent) -> None:
 
     for name, count in counts.items():
         until(lambda name=name, count=count: len(ended(name)) >= count, 120, f"{name} has run")
+    until(lambda: agent.get("/v1/approvals"), 120, "a step waits for approval")
+    assert agent.call("DELETE", "/v1/jobs/deleted").status == 200
     api = f"--api=http://127.0.0.1:{agent.port}"
     forked.dkron("job", "silence", "off", "--until=2036-01-01T00:00:00Z", "--reason=rebuilding", api)
     forked.dkron("job", "trigger", "plain", "--at=2036-01-01T00:00:00Z", "--env=K=V", api)
     agent.change("several", owner="changed")
     agent.post("/v1/jobs/hashed/rename", {"name": "renamed"})
-    until(lambda: b"\ndkron_groups_in_store 0" in agent.call("GET", "/metrics").body, 120, "the history has all runs")
+    until(lambda: b"\ndkron_groups_in_store 1" in agent.call("GET", "/metrics").body, 120, "only that step is left")
 
 
 def _record_cluster(folder: Path, data: Path, release: Path) -> None:
