@@ -35,6 +35,7 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.member import Member, Peer
 from dkronpy.core.schedule import ScheduleError, local_zone
 from dkronpy.core.values.fields import build_validator
+from dkronpy.storage.catalog.home import with_home
 from dkronpy.storage.catalog.tables import ForeignValueError
 from dkronpy.util.memory import freeze_and_enable_gc
 from dkronpy.util.tasks import start_critical_task
@@ -91,7 +92,7 @@ class ServerAgent(AgentWithMetrics, GossipingAgent):
     def members(self) -> Sequence[Member]:
         """Return every known member, including those that are not dkronpy nodes."""
         peers = self._reachability.with_steady_status(self._gossip.members())
-        return self._server.add_limits(self._server.directory.add_to(peers))
+        return self._server.add_limits(with_home(self._server.mirror, self._server.directory.add_to(peers)))
 
     def leader(self) -> str | None:
         return self.settings.node_name if self.is_leader() else self._server.leader()

@@ -40,6 +40,7 @@ from dkronpy.core.model.faults import Faults
 from dkronpy.core.model.nodes.member import Member, with_limits
 from dkronpy.core.model.records import Epoch
 from dkronpy.features.feature import FeatureHost
+from dkronpy.storage.catalog.home import with_home
 from dkronpy.storage.catalog.tables import Versioned
 
 
@@ -191,9 +192,8 @@ class Server:
     def _list_targets(self) -> Sequence[Member]:
         """Return the nodes that may get runs from this server."""
         nodes = self._context.nodes()
-        return self.directory.add_to(
-            nodes if self.replication is None else self.replication.filter_schedulable_nodes(nodes)
-        )
+        usable = nodes if self.replication is None else self.replication.filter_schedulable_nodes(nodes)
+        return with_home(self.mirror, self.directory.add_to(usable))
 
     # ---- leading
 

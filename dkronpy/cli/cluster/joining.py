@@ -1,6 +1,6 @@
 """Implements `dkron cluster join-command` and `dkron cluster untagged`, which help to add nodes to a cluster.
 
-Before a second node joins, the user must decide about jobs that run on every node only for lack of tags."""
+Before a second node joins, the user must decide about jobs without tags, which were made for one node."""
 
 import json
 import re
@@ -20,10 +20,11 @@ from dkronpy.util.plain_text import join_names
 if TYPE_CHECKING:
     from dkronpy.client import Client, CommandLine, JoinCommand, Untagged, UntaggedChoice
 
-_UNTAGGED_CHOICES: Final = ("one", "all")
+_UNTAGGED_CHOICES: Final = ("one", "stay", "all")
 _CHOICE_EXPLANATIONS: Final = (
     "`one` runs each job on a single server, by adding the tag dkron_server=true:1.",
-    "`all` keeps running each job on every node, including new nodes.",
+    "`stay` keeps each job on the first node, by adding the tag node=NAME.",
+    "`all` lets each job use the new nodes too: any one of them, or every one if it has every_node.",
 )
 _MAX_LISTED_JOBS: Final = 20
 
@@ -37,7 +38,7 @@ def add_commands_to(cluster: CommandParser) -> None:
         "Without --node, a join token works for any number of machines, until it expires or you revoke it with "
         "`dkron token revoke`. On shared machines, pass it in DKRON_JOIN_TOKEN.\n"
         "If the cluster only listens on loopback, the command starts a node on the same machine.\n"
-        "If the cluster has one node, and jobs that run on every node only for lack of tags, you are asked where they "
+        "If the cluster has one node, and jobs without tags that could move to the new one, you are asked where they "
         "should run; without a terminal, --untagged is required."
     )
     join.examples = [
@@ -65,14 +66,14 @@ def add_commands_to(cluster: CommandParser) -> None:
         "untagged", choose_for_untagged, "choose where jobs without tags run when a cluster of one node grows"
     )
     untagged.details = "\n".join(
-        ("Without a choice, lists these jobs. Either choice clears the alarm `untagged`.", *_CHOICE_EXPLANATIONS)
+        ("Without a choice, lists these jobs. Each choice clears the alarm `untagged`.", *_CHOICE_EXPLANATIONS)
     )
     untagged.examples = [
         "dkron cluster untagged one",
-        "dkron cluster untagged one backup && dkron cluster untagged all",
+        "dkron cluster untagged stay backup && dkron cluster untagged one",
     ]
-    untagged.add_argument("choice", metavar="one|all", nargs="?", choices=_UNTAGGED_CHOICES)
-    untagged.add_argument("jobs", metavar="JOB", nargs="*", default=[], help="with one: change only these jobs")
+    untagged.add_argument("choice", metavar="one|stay|all", nargs="?", choices=_UNTAGGED_CHOICES)
+    untagged.add_argument("jobs", metavar="JOB", nargs="*", default=[], help="with one or stay: change only these jobs")
 
 
 # ---- The command line that starts a new node.
@@ -82,7 +83,8 @@ def print_join_command(context: CommandContext, arguments: Namespace) -> None:
     if arguments.ttl and arguments.service is False and (arguments.gossip or not arguments.agent):
         raise UsageError("the line of --no-service has the cluster's key, which does not expire: leave out --ttl")
     service = True if arguments.ttl and arguments.service is None else arguments.service
-    choice = arguments.untagged or _ask_for_choice(context, context.client.untagged())
+    dials_out = arguments.agent and not arguments.gossip
+    choice = arguments.untagged or _ask_for_choice(context, context.client.untagged(), dials_out=dials_out)
     join = context.client.create_join_command(
         agent=arguments.agent,
         service=service,
@@ -158,17 +160,18 @@ def _explain_remote_join(join: JoinCommand, program: Sequence[str]) -> list[str]
     ]
 
 
-def _ask_for_choice(context: CommandContext, untagged: Untagged) -> str | None:
+def _ask_for_choice(context: CommandContext, untagged: Untagged, *, dials_out: bool) -> str | None:
     """Ask where jobs without tags should run; None if there is nothing to decide. Raises CommandError if unanswered."""
-    if len(untagged["nodes"]) > 1 or not untagged["jobs"]:
+    is_single = len(untagged["nodes"]) <= 1
+    jobs = [job["name"] for job in untagged["jobs"] if (not dials_out if job.get("stays_on") else is_single)]
+    if not jobs:
         return None
-    names = join_names([job["name"] for job in untagged["jobs"]], _MAX_LISTED_JOBS)
-    problem = f"jobs without tags would also run on the new node: {names}"
+    problem = f"these jobs have no tags, and were made for one node: {join_names(jobs, _MAX_LISTED_JOBS)}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise UsageError(problem, ("Add --untagged one or --untagged all.", *_CHOICE_EXPLANATIONS))
+        raise UsageError(problem, ("Add --untagged one, --untagged stay or --untagged all.", *_CHOICE_EXPLANATIONS))
     context.note_lines([f"{problem[0].upper()}{problem[1:]}", *(f"  {meaning}" for meaning in _CHOICE_EXPLANATIONS)])
     while True:
-        sys.stderr.write("Where should they run? [one/all] ")
+        sys.stderr.write("Where should they run? [one/stay/all] ")
         sys.stderr.flush()
         typed = sys.stdin.readline()
         if not typed:
@@ -189,7 +192,7 @@ def choose_for_untagged(context: CommandContext, arguments: Namespace) -> ExitCo
         context.output.print_rows(context.client.untagged()["jobs"], listing, "No jobs without tags need a choice.")
         return ExitCode.OK
     if arguments.choice == "all" and arguments.jobs:
-        raise UsageError("`all` takes no job names: first choose `one` for the exceptions, then `all`")
+        raise UsageError("`all` takes no job names: first choose `one` or `stay` for the exceptions, then `all`")
     result = _apply_choice(context, arguments.choice, arguments.jobs)
     context.output.print_result(result, "\n".join(_describe_outcome(arguments.choice, result)))
     return ExitCode.FAILED if result["unchanged"] else ExitCode.OK
@@ -211,12 +214,17 @@ def _describe_outcome(choice: str, result: UntaggedChoice) -> list[str]:
     lines: list[str] = []
     names = join_names(result["jobs"], _MAX_LISTED_JOBS)
     if result["jobs"] and choice == "all":
-        lines.append(f"These jobs run on every node: {names}")
+        lines.append(f"These jobs may use every node: {names}")
+    elif result["jobs"] and choice == "stay":
+        lines += [
+            f"These jobs stay on their node (tag node=NAME): {names}",
+            "If they come from files, add that tag there, or dkron apply changes them back.",
+        ]
     elif result["jobs"]:
         lines += [
             f"These jobs now run once, on any one server (tag dkron_server=true:1): {names}",
             "If one needs the files of a certain machine, give it the tag node=NAME instead, with dkron job edit JOB.",
             'If they come from files, add tags: {dkron_server: "true:1"} there, or dkron apply changes them back.',
         ]
-    lines += [f"{job['name']} still runs on every node, because {job['obstacle']}" for job in result["unchanged"]]
+    lines += [f"{job['name']} still has no tags, because {job['obstacle']}" for job in result["unchanged"]]
     return lines or ["No jobs without tags need a choice."]

@@ -17,6 +17,7 @@ from dkronpy.core.model.deleted_job import DeletedJob
 from dkronpy.core.model.job import FENCE_TAG, Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.enrolment import Authority, Enrolment, Revocation
+from dkronpy.core.model.nodes.home import Home
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.runs.external_runs import HostReport, PingKey
 from dkronpy.core.options.options import PluginDescription
@@ -115,6 +116,7 @@ class Keys:
         self.drain = add(QuotedKind("drains", records.Drain, LOCAL_LIFE_CYCLE))
         self.node_limits = add(QuotedKind("limits", NodeLimits, outlives_job))
         self.roster = add(QuotedKind("roster", KnownNode, not_backed_up))
+        self.home = add(SingletonKind("home", Home, LOCAL_LIFE_CYCLE))
         self.authority = add(NamedKind("authority", Authority, LOCAL_LIFE_CYCLE))
         self.enrolment = add(NamedKind("enrolments", Enrolment, replace(LOCAL_LIFE_CYCLE, growth=OnJoin.PROTECTED)))
         revocation_life_cycle = replace(LOCAL_LIFE_CYCLE, standby=OnStandby.TWO_WAY)

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from dkronpy.core.model.nodes.home import Home
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 
@@ -54,6 +55,8 @@ class Member(msgspec.Struct, frozen=True, gc=False):
     """The node's limits, if it has any. Gossip doesn't carry them, so `with_limits` adds them."""
     faults: dict[str, list[str]] | None = None
     """The faults of an agent that dials out, because nobody can call it to ask."""
+    foreign_home: Home | None = None
+    """Says which jobs without tags stay on another node, which was once the only one."""
 
     @property
     def dials_out(self) -> bool:

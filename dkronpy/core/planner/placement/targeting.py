@@ -7,7 +7,15 @@ from functools import cached_property
 from typing import Final
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.member import Member, MemberStatus, has_zero_count, split_tag_count, strip_tag_count
+from dkronpy.core.model.nodes.home import runs_anywhere
+from dkronpy.core.model.nodes.member import (
+    CONNECTION_TAG,
+    Member,
+    MemberStatus,
+    has_zero_count,
+    split_tag_count,
+    strip_tag_count,
+)
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.script import find_file_option
 
@@ -37,10 +45,19 @@ def node_count(job: Job) -> int | None:
 
 
 def capable_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
-    """Return the members that can run the job's executor, and whose limits allow the job."""
+    """Return the members that can run the job's executor, whose limits allow the job, and for which it is meant."""
+    members = _intended_members(job, members)
     if job.executor not in UNIVERSAL_EXECUTORS:
         members = [node for node in members if node.can_run(job.executor)]
     return [node for node in members if not node.refusal(job.executor, job.executor_config)]
+
+
+def _intended_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
+    """A job takes its secrets to its node, so only its tags or `every_node` send it to an agent that dials out."""
+    if not runs_anywhere(job):
+        return members
+    trusted = (node for node in members if CONNECTION_TAG not in node.tags)
+    return (node for node in trusted if node.foreign_home is None or not node.foreign_home.keeps(job))
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
@@ -109,6 +126,7 @@ class CandidateNodes:
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
         self._limited = [member for member in members if member.limits is not None]
+        self._home = next(filter(None, (member.foreign_home for member in members)), None)
         self._options = sorted({option for node in members if node.limits for option in node.limits.checked_options})
         self._cache: dict[tuple[object, ...], MatchingNodes] = {}
 
@@ -128,7 +146,9 @@ class CandidateNodes:
 
     def for_job(self, job: Job) -> MatchingNodes:
         """Return the nodes for a job. Raises ValueError for an invalid count in its tags."""
-        key: tuple[object, ...] = tuple(job.tags.items()) or (job.every_node,)
+        key: tuple[object, ...] = tuple(job.tags.items())
+        if not key:
+            key = job.every_node, job.same_node, self._home is not None and self._home.keeps(job)
         if self._limited:
             config = job.executor_config
             key += (job.executor, find_file_option(config), *map(config.get, self._options))
@@ -153,12 +173,13 @@ class CandidateNodes:
                 # Gossip can report that a node has stopped before its session has ended.
                 absent.append((member.name, ""))
         if job.executor not in BUILT_IN_EXECUTORS:
-            lost = _with_tags(job.tags, (node for node in self._members if node.has_lost_executor(job.executor)))
+            intended = _intended_members(job, self._members)
+            lost = _with_tags(job.tags, (node for node in intended if node.has_lost_executor(job.executor)))
             names = [node.name for node in lost if node.status in EXPECTED_STATUSES]
             absent += [(name, "drained" if name in self._drained else "without the executor") for name in names]
         refusing = tuple(
             (member.name, reason)
-            for member in expected_members(job.tags, self._limited)
+            for member in expected_members(job.tags, _intended_members(job, self._limited))
             if (reason := member.refusal(job.executor, job.executor_config))
         )
         in_session = [name for name in alive if name in self._reachable]

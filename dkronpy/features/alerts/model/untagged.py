@@ -25,9 +25,9 @@ class SingleNodeJobs(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     accepted: TimeNs = 0
     """A user has confirmed that the jobs created up to this time are meant to run on every node."""
 
-    def find_undecided(self, jobs: Iterable[Job]) -> list[Job]:
-        """Return the untagged jobs from the single-node time for which no user has confirmed where they should run."""
-        return [job for job in jobs if self.accepted < job.created <= self.alone and is_untagged(job)]
+    def is_undecided(self, job: Job) -> bool:
+        """Return whether the job is an untagged one from the single-node time, for which no user has chosen."""
+        return self.accepted < job.created <= self.alone and is_untagged(job)
 
 
 def is_untagged(job: Job) -> bool:

@@ -3,6 +3,7 @@
 from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.nodes.home import Home
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import ALARMS, SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model.notification import Alarm
@@ -40,8 +41,11 @@ class AlarmWriter(Writer):
 
         await self._update(SINGLE_NODE_JOBS, None, make)
 
+    async def replace_home(self, expected: Home | None, new: Home) -> None:
+        await self._update(self._keys.home, None, lambda old: new if old == expected else old)
+
     async def accept_untagged(self, created: TimeNs, *, by: str) -> None:
-        """Record that the untagged jobs created up to this time are meant to run on every node, and need no alarm."""
+        """Record that the untagged jobs created up to this time may use every node, and need no alarm."""
 
         def make(old: SingleNodeJobs | None) -> SingleNodeJobs:
             return SingleNodeJobs(0, created) if old is None else SingleNodeJobs(old.alone, max(old.accepted, created))
@@ -51,3 +55,4 @@ class AlarmWriter(Writer):
             return self._audit(by, AuditAction.CHANGED, ObjectKind.SETTINGS, detail="untagged: all")
 
         await self._update(SINGLE_NODE_JOBS, None, make, audit)
+        await self._update(self._keys.home, None, lambda old: old and replace(old, since=max(old.since, created)))

@@ -86,7 +86,7 @@ class GrowthWatcher:
         if record is None or record.alone <= record.accepted or is_single_node(nodes):
             return {}
         if self._undecided is None:
-            self._undecided = record.find_undecided(job.value for job in self.mirror.jobs.values())
+            self._undecided = [job.value for job in self.mirror.jobs.values() if record.is_undecided(job.value)]
         names = untagged.find_multiplied_jobs(self._undecided, nodes)
         if not names:
             return {}

@@ -31,10 +31,12 @@ from dkronpy.features.alerts.watchdog.cluster_faults import (
 from dkronpy.features.alerts.watchdog.growth import GrowthWatcher, was_single_node
 from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
+from dkronpy.features.alerts.watchdog.home import HOME_CHECK_INTERVAL_SECONDS, HomeKeeper
 from dkronpy.features.alerts.watchdog.node_faults import START_FAILURE_CHECK, clock_faults
 from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
 from dkronpy.features.alerts.watchdog.standstill import STANDSTILL_CHECK, SchedulingStandstill, StandstillReporter
 from dkronpy.features.feature import FeatureHost
+from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import start_critical_task
 
@@ -66,6 +68,7 @@ class Watchdog:
         self._growth = GrowthWatcher(
             mirror, alarms, lambda: with_limits(host.nodes(), mirror.node_limits), host.is_leader, alone_before
         )
+        self._home = HomeKeeper(self._name, mirror, alarms, host.nodes, host.now)
         self.warnings: list[str] = []
         """The other nodes' faults, and whether the cluster is behind, including faults that are not alarms yet."""
         self._impaired_nodes: set[str] = set()
@@ -87,6 +90,14 @@ class Watchdog:
             start_critical_task(group, run_periodically(self._check_fires, 1), "the check for overdue fires")
             start_critical_task(group, self._poller.run(), "the questions to the nodes")
             start_critical_task(group, run_periodically(self._reconcile_alarms, CHECK_INTERVAL_SECONDS), "the alarms")
+            homing = run_periodically(
+                self._home.record,
+                HOME_CHECK_INTERVAL_SECONDS,
+                only_if=self._host.is_leader,
+                retry_on=StoreError,
+                warning="can't record where jobs without tags run",
+            )
+            start_critical_task(group, homing, "the home of jobs without tags")
             standstills = run_periodically(self._report_standstills, CHECK_INTERVAL_SECONDS)
             start_critical_task(group, standstills, "the report of standstills")
             if url := self._host.settings().heartbeat_url:
@@ -143,9 +154,10 @@ class Watchdog:
             *node_faults.EXTERNAL_NODE_CHECKS,
             ClusterCheck(
                 name=UNTAGGED_ALARM,
-                description="A one-node cluster has grown, so its untagged jobs run on every node. Raised at once.",
+                description="A one-node cluster has grown, and nobody has said where its untagged jobs run. "
+                "Raised at once.",
                 page="docs/guides/choose-nodes.md",
-                probe=self._growth.find_faults,
+                probe=lambda: self._home.find_faults() | self._growth.find_faults(),
                 resolved_text="It is settled where jobs without tags run",
             ),
             ClusterCheck(

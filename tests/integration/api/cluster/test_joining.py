@@ -7,6 +7,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.home import Home
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.untagged import ANY_SERVER_TAGS
@@ -104,3 +105,13 @@ async def test_invalid_choices_change_nothing(api: TestClient) -> None:
         await problem(await api.post("/v1/untagged", json=body), 400, field)
     await problem(await api.post("/v1/untagged", json={"run_on": "one", "jobs": ["a", "b"]}), 404)
     assert await listed(api) == ["a"]
+
+
+async def test_a_job_that_runs_on_one_node_can_stay_there(node: ApiNode, api: TestClient) -> None:
+    await node.alarms.replace_home(None, Home(NODE))
+    await node.catalog.jobs.put(Job("backup", executor="shell", every_node=False), by="test")
+    assert (await (await api.get("/v1/untagged")).json())["jobs"] == [
+        {"name": "backup", "obstacle": "", "stays_on": NODE}
+    ]
+    assert (await choose(api, "stay"))["jobs"] == ["backup"]
+    assert node.mirror.jobs["backup"].value.tags == {"node": NODE}

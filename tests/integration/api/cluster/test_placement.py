@@ -105,7 +105,7 @@ async def test_a_step_after_parents_on_different_nodes_needs_tags(api):
 
 def test_a_job_that_is_meant_for_every_node_raises_no_alarm() -> None:
     jobs = [Job("a", created=1), Job("b", created=1, intended=("every_node",))]
-    assert SingleNodeJobs(alone=1).find_undecided(jobs) == jobs[:1]
+    assert [*filter(SingleNodeJobs(alone=1).is_undecided, jobs)] == jobs[:1]
 
 
 async def test_a_team_learns_nothing_about_other_nodes(signed_in: SignedIn) -> None:

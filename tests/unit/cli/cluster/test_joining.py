@@ -50,6 +50,14 @@ def test_a_script_must_choose(dkron: Dkron, server: FakeServer) -> None:
     assert "dkron apply" in result.err
 
 
+def test_a_job_that_stays_only_needs_a_choice_for_a_node_that_could_get_it(dkron: Dkron, server: FakeServer) -> None:
+    jobs = [{"name": "backup", "obstacle": "", "stays_on": "n1"}]
+    server.on("GET", "/v1/untagged", {"nodes": ["n1", "shop"], "jobs": jobs})
+    assert dkron("cluster", "join-command", "--agent").code == 0
+    assert dkron("cluster", "join-command", "--agent", "--gossip").code == 2
+    assert dkron("cluster", "join-command").code == 2
+
+
 @pytest.mark.parametrize(("typed", "code", "chosen"), [("\nyes\n All\n", 0, ["all"]), ("\n", 2, [])])
 def test_a_person_is_asked(
     dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch, typed: str, code: int, chosen: list[str]
@@ -77,7 +85,7 @@ def test_jobs_that_stay_on_every_node_are_a_failure(dkron: Dkron, server: FakeSe
     server.on("POST", "/v1/untagged", {**CHOSEN, "unchanged": [{"name": "tidy", "obstacle": "it comes from a file"}]})
     result = dkron("cluster", "untagged", "one")
     assert result.code == 1
-    assert mentions(result.out.splitlines()[-1], "tidy…every node…it comes from a file")
+    assert mentions(result.out.splitlines()[-1], "tidy…no tags…it comes from a file")
     assert dkron("cluster", "untagged", "all", "tidy").code == 2
     assert choices(server) == ["one"]
 
