@@ -1675,8 +1675,9 @@ paths:
       operationId: createJob
       x-needs: edit
       tags: [jobs]
-      summary: Create or replace a job. A replaced job keeps its counters and dependents. As in Dkron, `every_node` is true by default,
-        which it is on no other route.
+      summary: 'Create or replace a job. A replaced job keeps its counters and dependents. A job in the short form, with `command` or
+        `url` at the top level, means what it does in a file. Any other job means what it does in Dkron: `every_node` is true by default,
+        and a job without an executor is stored with a warning.'
       description: 'Invalid values that Dkron accepts, such as null for an option, are ignored or corrected, and listed in `warnings`.
         With `If-Match` or `If-None-Match`, they are errors. The same applies to PUT and PATCH.
 
@@ -5762,7 +5763,7 @@ paths:
       operationId: untagged
       x-needs: view-all
       tags: [cluster]
-      summary: The jobs without tags, by name. They run more than once when a cluster of one node grows.
+      summary: The jobs without tags that need a choice when a cluster of one node grows, by name.
       responses:
         '200':
           description: OK.
@@ -5789,13 +5790,14 @@ paths:
               properties:
                 run_on:
                   type: string
-                  enum: [one, all]
-                  description: '`one` gives each job the tag `dkron_server: true:1`. `all` leaves them on every node.'
+                  enum: [one, stay, all]
+                  description: '`one` gives each job the tag `dkron_server: true:1`, and `stay` the tag `node` with the first node''s
+                    name. `all` changes no job, and lets each use all nodes.'
                 jobs:
                   type: array
                   items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
                   nullable: true
-                  description: With `one`, change only these jobs. They may be any without tags.
+                  description: With `one` or `stay`, change only these jobs. They may be any without tags.
               additionalProperties: false
       responses:
         '200':
@@ -10537,7 +10539,7 @@ components:
           additionalProperties: {type: string}
     Untagged:
       type: object
-      description: The jobs that run more than once when a cluster of one node grows.
+      description: The jobs that need a choice when a cluster of one node grows.
       required: [nodes, jobs]
       properties:
         nodes:
@@ -10557,7 +10559,7 @@ components:
         jobs:
           type: array
           items: {type: string}
-          description: The jobs that run once from now on, or with `all`, that stay on every node.
+          description: The jobs that run once from now on, or with `all`, that may use every node.
         unchanged:
           type: array
           items: {$ref: '#/components/schemas/UntaggedJob'}
@@ -10566,10 +10568,11 @@ components:
     UntaggedJob:
       type: object
       description: A job without tags that was made for a single node.
-      required: [name, obstacle]
+      required: [name, obstacle, stays_on]
       properties:
         name: {type: string}
         obstacle: {type: string, description: 'Why `one` can''t change it, and what to do instead; else empty.'}
+        stays_on: {type: string, description: The node that runs it until somebody chooses. Empty if it runs on every node.}
     UpcomingFire:
       type: object
       description: A job's next fire.

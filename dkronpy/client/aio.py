@@ -874,12 +874,12 @@ class AsyncClient:
         return await self._request("POST", "/v1/join-command", body=body)
 
     async def untagged(self) -> shapes.Untagged:
-        """Return the jobs that run more than once when a cluster of one node grows, because they have no tags."""
+        """Return the jobs that need a choice when a cluster of one node grows, because they have no tags."""
         return await self._request("GET", "/v1/untagged")
 
     async def choose_for_untagged(self, run_on: str, jobs: Sequence[str] = ()) -> shapes.UntaggedChoice:
-        """Let untagged jobs run on `one` server each, or accept that they run on `all` nodes. With `one`, `jobs` names
-        which to change. Repeat the call while the result has `more`."""
+        """Let untagged jobs run on `one` server each, `stay` on the first node, or use `all` nodes. Except with `all`,
+        `jobs` names which to change. Repeat the call while the result has `more`."""
         return await self._request("POST", "/v1/untagged", body={"run_on": run_on, "jobs": list(jobs)})
 
     async def keys(self) -> shapes.KeyReport:

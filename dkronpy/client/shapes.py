@@ -1472,7 +1472,7 @@ class Trigger(TypedDict):
 
 
 class Untagged(TypedDict):
-    """The jobs that run more than once when a cluster of one node grows."""
+    """The jobs that need a choice when a cluster of one node grows."""
 
     nodes: list[str]
     """The nodes that are alive."""
@@ -1485,7 +1485,7 @@ class UntaggedChoice(TypedDict):
     """What a choice for jobs without tags has done."""
 
     jobs: list[str]
-    """The jobs that run once from now on, or with `all`, that stay on every node."""
+    """The jobs that run once from now on, or with `all`, that may use every node."""
     unchanged: list[UntaggedJob]
     """The jobs that `one` can't change."""
     more: bool
@@ -1498,6 +1498,8 @@ class UntaggedJob(TypedDict):
     name: str
     obstacle: str
     """Why `one` can't change it, and what to do instead; else empty."""
+    stays_on: str
+    """The node that runs it until somebody chooses. Empty if it runs on every node."""
 
 
 class WhatIf(_WhatIfKeywords):

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from dkronpy.api.base.services import Services
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.home import runs_anywhere
 from dkronpy.core.model.nodes.member import Member, has_zero_count, strip_tag_count
 from dkronpy.core.model.runs.explanation import describe_obstacle
 from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb
@@ -68,7 +69,7 @@ class Placements:
 
     def describe(self, job: Job) -> PlacementSchema:
         fit = self._candidates.for_job(job)
-        key = (job.executor, fit.refusing, job.every_node, *job.tags.items())
+        key = (job.executor, fit.refusing, job.every_node, *(job.tags.items() or fit.alive))
         if key not in self._cache:
             self._cache[key] = self._describe(job, fit)
         return self._cache[key]
@@ -111,6 +112,8 @@ class Placements:
     def _explain_no_node(self, job: Job, fit: MatchingNodes) -> str:
         if any(map(has_zero_count, job.tags.values())):
             return "a tag has the count 0"
+        if runs_anywhere(job) and any(node.dials_out and node.can_run(job.executor) for node in self._members):
+            return "no server can run it, and an agent that dials out only gets jobs with tags or every_node"
         if expected_members(job.tags, self._members) and (obstacle := executor_obstacle(job, fit.refusing)):
             return describe_obstacle(obstacle)
         wanted = [f"{key}={strip_tag_count(value)}" for key, value in job.tags.items()]

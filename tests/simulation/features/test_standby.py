@@ -253,7 +253,7 @@ def test_each_kind_of_record_is_copied_or_known_to_stay() -> None:
     of_nodes = (
         "drains limits roster absences executors growth sources files takeover alarms leader lease cursor standby"
     )
-    of_people = "authority enrolments tokens sessions people notifications activity edits"
+    of_people = "home authority enrolments tokens sessions people notifications activity edits"
     assert keys.kinds.keys() - replicated_kinds(keys) == {*f"{of_runs} {of_nodes} {of_people}".split()}
 
 
