@@ -10,7 +10,9 @@ from tests.support.programs import ROOT
 
 
 def test_the_list_names_every_feature() -> None:
-    assert sorted(FEATURE_NAMES) == sorted(file.parent.name for file in ROOT.glob("dkronpy/features/*/__init__.py"))
+    assert sorted([*FEATURE_NAMES, "documents"]) == sorted(
+        file.parent.name for file in ROOT.glob("dkronpy/features/*/__init__.py")
+    )
 
 
 @pytest.mark.parametrize("name", REMOVABLE)

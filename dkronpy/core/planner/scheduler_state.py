@@ -2,7 +2,7 @@
 
 A server loads the state from the store when it becomes the leader. Planning changes it at once, so it is ahead of the
 store by exactly one batch (one commit). That commit is repeated until it succeeds or the server no longer leads. Runs
-are keyed by (job, run_id), where the group is the run's id within the job."""
+are keyed by (job, run_id)."""
 
 import functools
 import heapq
@@ -164,7 +164,7 @@ class SchedulerState(JobDefinitions):
         if job is None:
             return Flow(Rank(True, 0), ticket.work, None)
         rank = Rank(True, sys.maxsize) if ticket.work is Work.BACKFILL else self.rank(job)
-        nodes = ticket.execution[3] if ticket.work is Work.RETRY else (*job.tags.items(), job.every_node)
+        nodes = ticket.execution.node if ticket.work is Work.RETRY else (*job.tags.items(), job.every_node)
         return Flow(rank, ticket.work, nodes)
 
     def admit(self, job: Job, borrowed: Rank | None = None) -> Verdict | Bottleneck:

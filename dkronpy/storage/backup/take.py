@@ -242,7 +242,7 @@ class _BackupSnapshot:
             return stored.state.is_final
         if execution.run_id > self.cursor.time and self._is_of_later_job(execution):
             return False
-        fire = execution.fire if execution.reported else execution.run_id  # an external run's group is not its fire
+        fire = execution.fire if execution.reported else execution.run_id  # an external run's id is not its fire
         if not self.run_ids.isdisjoint({(execution.job, execution.run_id), (execution.job, fire)}):
             return False
         if execution.trigger is Trigger.BACKFILL:

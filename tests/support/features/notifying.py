@@ -141,7 +141,7 @@ class World:
 def failed(name: str, **fields: Any) -> NotificationSubject:
     """Return a subject: the run of half past two has failed, unless `fields` of it or its outage say otherwise."""
     told = {name: fields.pop(name) for name in NotificationSubject.__struct_fields__ if name in fields}
-    outage = {"problem": OutageKind.FAILED, "since": DUE + 72 * SECOND, "due": NOW, "group": DUE, "last": DUE}
+    outage = {"problem": OutageKind.FAILED, "since": DUE + 72 * SECOND, "due": NOW, "run_id": DUE, "last": DUE}
     return NotificationSubject(name, Outage(**{**outage, **fields}), **told)
 
 

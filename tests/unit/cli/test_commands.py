@@ -56,8 +56,8 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
 
     assert table[1].startswith("backup")
     assert {name for name in loaded if name.startswith("dkronpy.")} == {
-        *("dkronpy.cli", "dkronpy.client", "dkronpy.core", "dkronpy.core.values", "dkronpy.util"),
-        *(f"dkronpy.cli.{name}" for name in ("main", "commands", "tools", "base", "jobs")),
+        *("dkronpy.cli", "dkronpy.client", "dkronpy.console", "dkronpy.core", "dkronpy.core.values", "dkronpy.util"),
+        *(f"dkronpy.cli.{name}" for name in ("main", "commands", "tools", "jobs")),
         *(f"dkronpy.console.{name}" for name in ("parser", "context", "output", "terminal", "streams")),
         *(f"dkronpy.cli.jobs.{name}" for name in ("commands", "details", "schedules")),
         *(f"dkronpy.client.{name}" for name in ("api", "encoding", "transport", "values")),

@@ -53,7 +53,7 @@ def test_marked_processes_belong(monkeypatch: pytest.MonkeyPatch):
 def test_finding_this_process():
     own = find_process(os.getpid())
     assert own is not None
-    assert (own.parent, own.run_id, own.session) == (os.getppid(), os.getpgrp(), os.getsid(0))
+    assert (own.parent, own.group, own.session) == (os.getppid(), os.getpgrp(), os.getsid(0))
     assert own.alive
     assert own.pid in {p.pid for p in list_processes()}
     assert find_process(2**22 + 1) is None

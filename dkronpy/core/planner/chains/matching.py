@@ -71,7 +71,10 @@ class Join:
     under_way: Sequence[ParentRun] = ()
 
     def note_sampled(self, parent_runs: Sequence[ParentRun], new: ParentRun) -> ParentRun:
-        """Return the new run with a note of the other families that have run more often than the job can follow."""
+        """Return the new run, with the jobs added to `chain.sampled` of which this join drops some runs.
+
+        If an hourly and a daily parent meet here, only one hourly run of 24 is passed on. A later join must then not
+        insist that its branches come from the same run of the hourly job."""
         sampled = set(new.chain.sampled)
         for family in self.kinship.families:
             if new.job in family:

@@ -59,7 +59,7 @@ def _apply_starts(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """Mark the executions as running that have not ended soon after their start."""
     inbox = scheduler.inbox
     due = (key for key, report in inbox.started.items() if report.at + inbox.start_report_delay <= now)
-    # Only look at about as many as can fit, because a search through thousands would slow every step down.
+    # Only look at about as many as can fit, because a search through thousands would slow every batch down.
     for key in list(islice(due, batch.max_changes + MAX_POSTPONED_RESULTS)):
         if not batch.has_room(Cost.RECORD, scheduler.runs.of_execution(key)):
             if batch.is_closed:

@@ -12,7 +12,7 @@ from dkronpy.core.values.units import TimeNs
 
 
 class RunTable(dict[tuple[str, int], Run]):
-    """The runs by (job, run_id), where the group is the run's id within the job. Change the table only through the
+    """The runs by (job, run_id). Change the table only through the
     methods below, which keep the indexes and the queue in step with it."""
 
     def __init__(self, queue: RunQueue) -> None:

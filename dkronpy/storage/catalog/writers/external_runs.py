@@ -33,7 +33,7 @@ log = logging.getLogger(__name__)
 
 
 MAX_RUN_ID_OFFSET_NS: Final = SECOND // 20
-"""A run's group is up to this much later than its start, to keep it apart from a fire and from runs on other hosts."""
+"""A run's id is up to this much later than its start, to keep it apart from a fire and from runs on other hosts."""
 START_TOLERANCE_NS: Final = HOUR
 """A run in the history matches a report if their start times are this close. The host's clock may have been set."""
 _FIRE_SEARCH_EXECUTIONS: Final = 20
@@ -140,7 +140,7 @@ class ExternalRunWriter(Writer):
         return job.value
 
     async def complete_first_report(self, job: Job, id: str, report: HostReport) -> HostReport:
-        """Complete a run's first report: assign its group, and link the missed fire that the run makes up for."""
+        """Complete a run's first report: assign its id, and link the missed fire that the run makes up for."""
         started = report.started or report.finished or report.at
         missed = await self._find_missed_fire(job, report.local or started)
         at = max(report.at, job.created)  # the clock of the server that wrote the job may be ahead

@@ -20,7 +20,7 @@ from dkronpy.util.plain_text import join_names
 
 MAX_RUN_ID_OFFSET_NS = MILLISECOND
 """A trigger for a later time gets a group up to this much after that time. This keeps it apart from a scheduled fire at
-the same time and from cancelled triggers. If the group is taken, the search goes on in strides of this length, because
+the same time and from cancelled triggers. If the id is taken, the search goes on in strides of this length, because
 a million triggers for the same time would fill the whole range."""
 
 
@@ -34,7 +34,7 @@ class LeaderRequestWriter(Writer):
         extra_operations: Sequence[Operation] = (),
         source: str = "",
     ) -> int | None:
-        """Request a run, and return its group. `make(job, now)` returns the trigger.
+        """Request a run, and return its id. `make(job, now)` returns the trigger.
 
         `guards` and `extra_operations` are added to the commit. If there are such guards and the commit conflicts,
         return None instead of retrying. The audit event's detail begins with `source`. Raises JobNotFoundError,
@@ -65,7 +65,7 @@ class LeaderRequestWriter(Writer):
         return await self._guard_dependencies()
 
     async def rerun(self, name: str, record: TriggerRecord, guard: Guard) -> int | None:
-        """Request a rerun, and return its group. Return None if another rerun may have come first since
+        """Request a rerun, and return its id. Return None if another rerun may have come first since
         `guard_reruns`, so that two people or two clicks can't start the same work twice."""
         marker = Put(self._keys.dependency_marker, f"{record.at} {name}".encode())
         source = f"rerun of {record.rerun_of}" + (f" on {join_names(record.nodes)}" if record.nodes else "")

@@ -101,5 +101,5 @@ async def test_an_alert_that_says_more_than_the_mail_is_still_sent(here: Office)
     assert await here.is_told(ALERT, channel="hook")
     assert await here.is_told(replace(ALERT, urgent=True))
     assert await here.is_told(replace(ALERT, occasion=NotificationReason.REMINDER))
-    for change in ({"ended": 3000}, {"where": ("n1", "n2")}, {"group": 999}):
+    for change in ({"ended": 3000}, {"where": ("n1", "n2")}, {"run_id": 999}):
         assert await here.is_told(replace(ALERT, outage=replace(ALERT.outage, **change)))

@@ -108,7 +108,7 @@ def test_other_keys_of_shell():
     parsed = shell(
         su="www-data:adm", payload=base64.b64encode(b"a\0b").decode(), timeout="1h30m", kill_grace="250ms", cwd="/tmp"
     )
-    assert (parsed.user, parsed.run_id, parsed.payload) == ("www-data", "adm", b"a\0b")
+    assert (parsed.user, parsed.group, parsed.payload) == ("www-data", "adm", b"a\0b")
     assert (parsed.timeout, parsed.grace, parsed.cwd) == (5400 * 10**9, 250 * 10**6, "/tmp")
     switches = dict.fromkeys(("clean_env", "run_dir", "output_file", "append_run", "jenkins_env"), "true")
     parsed = shell(**switches)

@@ -148,7 +148,7 @@ async def test_a_run_that_is_late_or_too_long() -> None:
     late = failed("x", problem=OutageKind.LATE, since=DUE)
     assert await world.title(late) == "x has not started: all places in db are taken"
     await world.ran("x", DUE - HOUR, started=DUE - 40 * MINUTE, state=ExecutionState.RUNNING, finished=None)
-    about = {"group": DUE - HOUR, "last": DUE - HOUR}
+    about = {"run_id": DUE - HOUR, "last": DUE - HOUR}
     assert await world.title(failed("x", problem=OutageKind.LATE, **about)) == (
         "x started late on db1: 20m after it was due"
     )
