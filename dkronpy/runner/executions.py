@@ -249,11 +249,10 @@ class ExecutionManager(ExecutionListener):
             self._pack_files(execution, finish)
             return
         files_size, files_problem = (0, "") if execution.packing is None else execution.packing.result()
-        if files_problem:
+        if files_problem:  # The leader fails the execution, but doesn't repeat a command that has succeeded.
             if (mask := execution.output.mask) is not None:  # It may name a file.
                 files_problem = mask.mask_text(files_problem)
             error = "; ".join(filter(None, (files_problem, error)))
-            state = ExecutionState.FAILED if state is ExecutionState.SUCCESS else state
         output = execution.output
         if error and not (quiet and output.size):
             output.add_note(error)

@@ -38,6 +38,8 @@ _USE_SUFFIX: Final = ".used"
 """An execution's file with this suffix keeps the others from deleting the directory."""
 _RETURN_SUFFIX: Final = ".files"
 _PARENTS_SUFFIX: Final = ".parents"
+_PARENTS_MODE: Final = 0o755
+"""`cp -a "$PARENT_FILES_DIR/." www` copies this mode. Unless that directory is empty, a private one surrounds it."""
 
 
 class RunFiles:
@@ -68,9 +70,10 @@ class RunFiles:
         variables["RETURN_DATA_FILE"] = _write(f"{directory}/{name}", b"", 0o600, account)
         if dispatch.parents:
             variables["PARENTS_FILE"] = _write(f"{directory}/{name}.parents.json", dispatch.parents, 0o400, account)
-            variables[PARENT_FILES_VARIABLE] = f"{directory}/{name}{_PARENTS_SUFFIX}"
+            parents = f"{directory}/{name}{_PARENTS_SUFFIX}"
+            variables[PARENT_FILES_VARIABLE] = f"{parents}/files" if dispatch.parent_files else parents
             if not dispatch.parent_files:
-                _make_directory(variables[PARENT_FILES_VARIABLE], account)
+                _make_directory(parents, account, _PARENTS_MODE)
         if script is None:
             return variables, ""
         if not os.path.exists(path := f"{directory}/{script.file_name}"):
@@ -224,22 +227,22 @@ def _other_user(account: UnixAccount | None) -> UnixAccount | None:
     return None if account is None or account.uid == os.geteuid() else account
 
 
-def _make_directory(path: str, account: UnixAccount | None) -> None:
-    os.mkdir(path, 0o700)
+def _make_directory(path: str, account: UnixAccount | None, mode: int = 0o700) -> None:
+    os.mkdir(path, mode)
+    if mode != 0o700:  # The umask may have removed bits.
+        os.chmod(path, mode)
     if account is not None:
         os.chown(path, account.uid, account.gid)
 
 
 def _hand_over(source: Path, target: str, account: UnixAccount | None) -> None:
-    """Move a directory of the runner's, and give all of it to the job's user."""
-    os.mkdir(target, 0o700)  # Nobody else may look in while it is copied.
-    for child in list(source.iterdir()):
-        shutil.move(child, target)
-    source.rmdir()
+    """Move a directory of the runner's to `target/files`, and give all of it to the job's user."""
+    os.mkdir(target, 0o700)
+    os.chmod(shutil.move(source, f"{target}/files"), _PARENTS_MODE)
     if account is not None:
-        for directory, _, names in os.walk(target, topdown=False):  # The user can only enter once all is done.
-            for path in (*(f"{directory}/{name}" for name in names), directory):
-                os.chown(path, account.uid, account.gid)
+        for directory, _, names in Path(target).walk(top_down=False):  # The user can only enter once all is done.
+            for path in (*(directory / name for name in names), directory):
+                os.lchown(path, account.uid, account.gid)
 
 
 def _write(path: str, content: bytes, mode: int, account: UnixAccount | None) -> str:

@@ -2,12 +2,15 @@
 
 import hashlib
 import logging
+from collections.abc import Generator
+from contextlib import contextmanager
 from functools import partial
 from typing import Annotated
 from urllib.parse import quote
 
 import msgspec
 from aiohttp.web import Request, StreamResponse
+from msgspec.structs import replace
 
 from dkronpy.api.base.describe import STRING, MediaTypes
 from dkronpy.api.base.parameters import JobName
@@ -38,6 +41,8 @@ class RunFileSchema(msgspec.Struct, frozen=True):
     """Its path within that directory."""
     size: Int64
     sha256: str
+    mode: int
+    """Its permissions, as `chmod` takes them. 420 is `rw-r--r--`."""
 
 
 class FileRoutes(ContextResource, tag="executions"):
@@ -45,7 +50,7 @@ class FileRoutes(ContextResource, tag="executions"):
     async def list_files(
         self, request: Request, name: JobName, id: ExecutionId, parents: SwitchFlag
     ) -> list[RunFileSchema]:
-        """The files that an execution has left.
+        """The files that an execution has left. A link is listed like the file to which it leads.
 
         parents: List the files of the runs that have started it instead, as far as you may read their output."""
         execution = await require_execution(self._context, request, name, id)
@@ -56,9 +61,10 @@ class FileRoutes(ContextResource, tag="executions"):
         else:
             archives = [(execution.job, execution.archive)] if execution.archive else ()
         return [
-            RunFileSchema(job, execution_id(one.run_id, one.attempt, one.node), entry.name, entry.size, entry.sha256)
-            for job, one in archives
-            for entry in await self._read_index(job, one)
+            RunFileSchema(job, execution_id(one.run_id, one.attempt, one.node), name, file.size, file.sha256, file.mode)
+            for job, named in archives
+            for one in await self._unbundle(job, named)
+            for name, (file, _) in files.locate_files(await self._read_index(job, one)).items()
         ]
 
     @route("GET /v1/jobs/{job}/executions/{execution}/file", Permission.OUTPUT, errors=[410, 503])
@@ -68,14 +74,24 @@ class FileRoutes(ContextResource, tag="executions"):
         name: The file's name, as the list has it."""
         execution = await require_execution(self._context, request, name, id)
         if (archive := execution.archive) is not None:
-            for entry, start in files.with_offsets(await self._read_index(execution.job, archive)):
-                if entry.name == path:
-                    return await self._send(request, execution.job, archive, entry, start)
+            located = files.locate_files(await self._read_index(execution.job, archive))
+            if path in located:
+                entry, start = located[path]
+                return await self._send(request, execution.job, archive, replace(entry, name=path), start)
         raise HttpError(404, f"this execution has left no file {path[:80]!r}")
 
     async def _read_index(self, job: str, archive: Archive) -> list[FileEntry]:
+        with self._reading(job, archive) as read:
+            return await files.read_index(read, archive.size)
+
+    async def _unbundle(self, job: str, archive: Archive) -> list[Archive]:
+        with self._reading(job, archive) as read:
+            return await files.unbundle(read, archive)
+
+    @contextmanager
+    def _reading(self, job: str, archive: Archive) -> Generator[files.RangeReader]:
         try:
-            return await files.read_index(partial(read_archive, self._history, job, archive), archive.size)
+            yield partial(read_archive, self._history, job, archive)
         except FilesError as error:
             self._context.check_not_moving(archive.run_id, job)
             raise HttpError(410, f"can't read the files of {job}: {error}") from None

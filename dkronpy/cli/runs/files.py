@@ -1,6 +1,8 @@
 """Implements `dkron execution files`, which lists and downloads the files that an execution has left."""
 
+import os
 from argparse import Namespace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -44,7 +46,7 @@ def _download(context: CommandContext, file: RunFile, directory: Path) -> None:
         raise CommandError(f"can't write {path}: {path.parent} is a file; choose an empty directory")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        target = path.open("xb")
+        target = open(path, "xb", opener=partial(os.open, mode=file.get("mode", 0o644)))  # noqa: SIM115
         try:
             with target:
                 target.writelines(context.client.file(file["job_name"], file["execution_id"], file["name"]))

@@ -73,13 +73,21 @@ class FileRequests:
         if execution is None or execution.state is not ExecutionState.DISPATCHED:
             raise FilesError("the run is not about to start")
         job = self._find_job(execution)
-        if job is None or request.parent not in files.list_parent_archives(without_private_data(execution, job)):
-            raise FilesError("the job was deleted, or may not read them")
-        assert request.parent is not None, "it is in the list"
+        assert request.parent is not None, "it is a read"
         parent, archive = request.parent
+        named = () if job is None else files.list_parent_archives(without_private_data(execution, job))
+        bundled_runs = [(name, one.run_id) for name, one in named if files.is_bundle(one)]
+        if request.parent not in named and (parent, archive.run_id) not in bundled_runs:
+            raise FilesError("the job was deleted, or may not read them")
         if any(rename.new == parent for rename in self._resources.mirror.open_renames.values()):
             raise HistoryError(f"{parent} is being renamed")
-        return await read_archive(self._history, parent, archive, request.offset, request.offset + request.size)
+        is_in_store = any(run.run_id == archive.run_id for run in self._scheduler.runs.of_job(parent))
+        try:
+            return await read_archive(self._history, parent, archive, request.offset, request.offset + request.size)
+        except FilesError as error:
+            if is_in_store and files.is_bundle(archive):
+                raise HistoryError(f"the history doesn't have all results of {parent} yet") from error
+            raise
 
     async def _store(self, request: ArchiveRequest) -> bytes:
         if not self._history.keeps_files:

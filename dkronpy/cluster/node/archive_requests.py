@@ -54,12 +54,15 @@ class ArchiveRequests:
             if not answer.cancelled():
                 answer.set_result(response)
 
-    async def stream(self, build: RequestBuilder, size: int) -> AsyncGenerator[bytes]:
+    async def stream(
+        self, build: RequestBuilder, size: int, stalled_seconds: float | None = None
+    ) -> AsyncGenerator[bytes]:
         """Move an archive's first `size` bytes, and yield what the leader returns, in order. Raises FilesError."""
         moves = deque[asyncio.Task[bytes]]()
         try:
             for start in range(0, size, MAX_PART_BYTES):
-                moves.append(asyncio.create_task(self.move(build, start, min(start + MAX_PART_BYTES, size))))
+                end = min(start + MAX_PART_BYTES, size)
+                moves.append(asyncio.create_task(self.move(build, start, end, stalled_seconds)))
                 if len(moves) == MAX_OPEN_REQUESTS:
                     yield await moves.popleft()
             while moves:
@@ -67,26 +70,35 @@ class ArchiveRequests:
         finally:
             await cancel_and_wait(*moves)
 
-    async def move(self, build: RequestBuilder, start: int, end: int) -> bytes:
-        """Move the bytes [start, end) part by part, and return what the leader returns. Raises FilesError."""
+    async def move(self, build: RequestBuilder, start: int, end: int, stalled_seconds: float | None = None) -> bytes:
+        """Move the bytes [start, end) part by part, and return what the leader returns. Raises FilesError, also if a
+        part takes longer than `stalled_seconds`."""
         parts: list[bytes] = []
-        backoff = Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS)
         while start < end:
+            try:
+                async with asyncio.timeout(stalled_seconds):
+                    size, data = await self._move_part(build, start, end)
+            except TimeoutError:
+                raise FilesError(f"nothing has arrived for {stalled_seconds:g} seconds") from None
+            parts.append(data)
+            start += size
+        return b"".join(parts)
+
+    async def _move_part(self, build: RequestBuilder, start: int, end: int) -> tuple[int, bytes]:
+        """Return the size of the part, and what the leader returns."""
+        backoff = Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS)
+        while True:
             request, answer = await self._ask(build, start, end)
             sent_at = time.monotonic()
             response = await answer
             if response.is_final:
                 raise FilesError(response.error)
-            if response.error:
-                log.info("files have to wait: %s", response.error, extra={"job": request.key.job})
-                await asyncio.sleep(backoff.next_delay())
-                continue
-            size = len(request.data) + request.size
-            self._adapt_part_size(size, time.monotonic() - sent_at)
-            backoff.reset()
-            parts.append(response.data)
-            start += size
-        return b"".join(parts)
+            if not response.error:
+                size = len(request.data) + request.size
+                self._adapt_part_size(size, time.monotonic() - sent_at)
+                return size, response.data
+            log.info("files have to wait: %s", response.error, extra={"job": request.key.job})
+            await asyncio.sleep(backoff.next_delay())
 
     async def _ask(
         self, build: RequestBuilder, start: int, end: int

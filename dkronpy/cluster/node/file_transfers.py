@@ -4,13 +4,12 @@ A result is only reported once the history has its files, and an execution is on
 of its parents' files. So no step starts with a file missing."""
 
 import asyncio
-import hashlib
+import logging
 import os
 import shutil
 import tempfile
-import time
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import aclosing, suppress
+import uuid
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -18,16 +17,20 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.cluster.node.archive_requests import ArchiveRequests
+from dkronpy.cluster.node.parent_files import fetch_parent_files
 from dkronpy.core.model.nodes.messages import ArchiveRequest, Dispatch, ExecutionEnded
 from dkronpy.core.model.runs import files
-from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState
-from dkronpy.core.model.runs.files import FileEntry, FilesError
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
+from dkronpy.core.model.runs.files import FilesError
 from dkronpy.runner.archives import archive_path, inbox_path
 from dkronpy.runner.spool import spool_name
-from dkronpy.util.tasks import cancel_and_wait
+from dkronpy.util.tasks import cancel_and_wait, shielded
 
-_ABANDONED_SECONDS: Final = 3600.0
+log = logging.getLogger(__name__)
+
+_ABANDONED_SECONDS: Final = 600.0
 """The runner takes the parents' files at once. Older ones belong to an execution that was never started."""
+_PARTIAL_PREFIX: Final = "tmp"
 
 
 class FileTransfers:
@@ -38,10 +41,16 @@ class FileTransfers:
         self._requests = requests
         self._report = report
         self._uploads: dict[ExecutionKey, tuple[ExecutionEnded, asyncio.Task[None]]] = {}
-        self._downloads: set[Path] = set()
+        self._downloads: dict[ExecutionKey, asyncio.Task[None]] = {}
+
+    def open(self) -> None:
+        """Delete the downloads that an earlier agent has left. Its runner may still be taking the complete ones."""
+        for path in inbox_path(self._spool_dir, "").glob("*"):
+            delay = 0 if path.name.startswith(_PARTIAL_PREFIX) else _ABANDONED_SECONDS
+            asyncio.get_running_loop().call_later(delay, _discard, path)
 
     async def close(self) -> None:
-        await cancel_and_wait(*(task for _, task in self._uploads.values()))
+        await cancel_and_wait(*(task for _, task in self._uploads.values()), *self._downloads.values())
 
     # ---- the files that an execution has left
 
@@ -54,7 +63,8 @@ class FileTransfers:
         if key in self._uploads:
             result, task = self._uploads.pop(key)
             task.cancel()
-            self._report(_without_files(result, ExecutionState.KILLED, "killed on request"))
+            state = ExecutionState.KILLED if result.state is ExecutionState.SUCCESS else result.state
+            self._report(_without_files(replace(result, state=state), "killed on request"))
 
     async def _upload(self, result: ExecutionEnded) -> None:
         try:
@@ -63,46 +73,64 @@ class FileTransfers:
                 async for _ in self._requests.stream(build, result.files_size):
                     pass
         except (FilesError, OSError) as error:
-            result = _without_files(result, ExecutionState.FAILED, error)
+            result = _without_files(result, error)
         del self._uploads[result.key]
         self._report(result)
 
     # ---- the files of an execution's parents
 
     async def download(self, dispatch: Dispatch) -> None:
-        """Put the files of all parents where the runner expects them. Raises FilesError."""
-        inbox = inbox_path(self._spool_dir, spool_name(dispatch.key))
+        """Put the files of all parents where the runner expects them. A cancellation doesn't end the download, because
+        the leader repeats the dispatch in the next session. Raises FilesError."""
+        key = dispatch.key
+        task = self._downloads.get(key)
+        if task is None or (task.done() and not self._inbox(key).exists()):
+            task = self._downloads[key] = asyncio.create_task(self._download(dispatch), name="fetching files")
+            task.add_done_callback(partial(self._on_download_end, key))
+        await shielded(task)
+
+    def kill_download(self, key: ExecutionKey) -> None:
+        """Delete what has been fetched for an execution that will not start."""
+        if key in self._downloads:
+            self._downloads.pop(key).cancel()
+            _discard(self._inbox(key))
+
+    def _on_download_end(self, key: ExecutionKey, task: asyncio.Task[None]) -> None:
+        def forget() -> None:
+            if self._downloads.get(key) is task:
+                self.kill_download(key)
+
+        if not task.cancelled():
+            asyncio.get_running_loop().call_later(0 if task.exception() else _ABANDONED_SECONDS, forget)
+
+    def _inbox(self, key: ExecutionKey) -> Path:
+        return inbox_path(self._spool_dir, spool_name(key))
+
+    async def _download(self, dispatch: Dispatch) -> None:
+        inbox = self._inbox(dispatch.key)
         try:
             inbox.parent.mkdir(exist_ok=True)
-            await asyncio.to_thread(self._delete_abandoned, inbox)
-            directory = Path(tempfile.mkdtemp(dir=inbox.parent))
-            self._downloads.add(directory)
+            directory = Path(tempfile.mkdtemp(prefix=_PARTIAL_PREFIX, dir=inbox.parent))
             try:
-                await self._download_all(dispatch, directory)
-                directory.touch()  # noqa: ASYNC240
+                await fetch_parent_files(self._requests, dispatch, directory)
+                _discard(inbox)
                 directory.rename(inbox)  # noqa: ASYNC240
             finally:
-                self._downloads.remove(directory)
                 await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
         except OSError as error:
             raise FilesError(f"{files.PARENT_FILES_VARIABLE} can't be written: {error.strerror}") from error
 
-    def _delete_abandoned(self, inbox: Path) -> None:
-        for path in set(inbox.parent.iterdir()) - self._downloads:
-            with suppress(FileNotFoundError):  # The runner has just taken it.
-                if path == inbox or path.stat().st_mtime < time.time() - _ABANDONED_SECONDS:
-                    shutil.rmtree(path)
 
-    async def _download_all(self, dispatch: Dispatch, directory: Path) -> None:
-        for parent in dispatch.parent_files:
-            job, archive = parent
-            build = partial(_build_read_request, dispatch.key, parent)
-            try:
-                entries = await files.read_index(partial(self._requests.move, build), archive.size)
-                async with aclosing(self._requests.stream(build, sum(entry.size for entry in entries))) as parts:
-                    await _unpack(parts, entries, directory)
-            except FilesError as error:
-                raise FilesError(f"can't get the files that {job} has left on {archive.node}: {error}") from error
+def _discard(path: Path) -> None:
+    """Delete a directory in the background. It first loses its name, so that the runner never takes a part of it."""
+    try:
+        doomed = path.rename(path.with_name(f"{_PARTIAL_PREFIX}{uuid.uuid4().hex}"))
+    except FileNotFoundError:  # The runner has taken it.
+        return
+    except OSError as error:
+        log.warning("can't delete %s: %s", path, error.strerror)
+        return
+    asyncio.get_running_loop().run_in_executor(None, partial(shutil.rmtree, doomed, ignore_errors=True))
 
 
 def _build_store_request(key: ExecutionKey, archive: int, offset: int, size: int) -> ArchiveRequest:
@@ -111,31 +139,6 @@ def _build_store_request(key: ExecutionKey, archive: int, offset: int, size: int
     return ArchiveRequest(key, offset, data)
 
 
-def _build_read_request(key: ExecutionKey, parent: tuple[str, Archive], offset: int, size: int) -> ArchiveRequest:
-    return ArchiveRequest(key, offset, parent=parent, size=size)
-
-
-async def _unpack(parts: AsyncIterator[bytes], entries: Sequence[FileEntry], directory: Path) -> None:
-    part = memoryview(b"")  # One part may hold many small files.
-    for entry in entries:
-        path = directory / entry.name
-        try:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            file = path.open("xb")
-        except FileExistsError, NotADirectoryError:
-            problem = f"another parent or node has left {entry.name!r}, too"
-            raise FilesError(f"{problem}: give the files different names") from None
-        digest = hashlib.sha256()
-        with file:
-            while left := entry.size - file.tell():
-                part = part or memoryview(await anext(parts))
-                digest.update(part[:left])
-                part = part[file.write(part[:left]) :]
-        if digest.hexdigest() != entry.sha256:
-            raise FilesError(f"{entry.name!r} is damaged")
-
-
-def _without_files(result: ExecutionEnded, state: ExecutionState, reason: object) -> ExecutionEnded:
-    error = "; ".join(filter(None, (files.describe_loss(reason), result.error)))
-    state = state if result.state is ExecutionState.SUCCESS else result.state
-    return replace(result, state=state, error=error, files_size=0)
+def _without_files(result: ExecutionEnded, reason: object) -> ExecutionEnded:
+    """The state stays: the leader fails the execution, but doesn't repeat a command that has succeeded."""
+    return replace(result, error="; ".join(filter(None, (files.describe_loss(reason), result.error))), files_size=0)

@@ -119,6 +119,7 @@ class Node:
             raise RunnerError(f"{self._epoch_file} is damaged: delete it") from None
         if cause := read_cause(self._spool_dir):  # a runner died while no agent ran
             self._runner_died(cause)
+        self._files.open()
         await self._connect()
 
     def _runner_died(self, cause: str) -> None:
@@ -291,7 +292,9 @@ class Node:
                         self._dispatches.add(dispatch, self._limits())
             case messages.KillExecution(key, force):
                 self._files.kill_upload(key)
-                if not self._dispatches.kill_if_waiting(key) and key in self._executions:
+                if self._dispatches.kill_if_waiting(key):
+                    self._files.kill_download(key)
+                elif key in self._executions:
                     if not self._kills:
                         asyncio.get_running_loop().call_soon(self._send_kills)
                     self._kills.append((self._executions[key].started or math.inf, key, force))

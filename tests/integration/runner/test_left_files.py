@@ -15,15 +15,22 @@ from tests.integration.runner.test_scripts import USERS, as_root
 from tests.support.waiting import eventually
 
 
-async def unpack(agent: Agent, ended) -> dict[str, bytes]:
+async def read(agent: Agent, ended) -> tuple[bytes, list[files.FileEntry]]:
     data = archive_path(agent.spool, spool_name(ended.key)).read_bytes()
 
-    async def read(start, end):
+    async def read_range(start, end):
         return data[start:end]
 
-    entries = await files.read_index(read, ended.files_size)
-    contents = {entry.name: data[start : start + entry.size] for entry, start in files.with_offsets(entries)}
-    assert [entry.sha256 for entry in entries] == [hashlib.sha256(one).hexdigest() for one in contents.values()]
+    return data, await files.read_index(read_range, ended.files_size)
+
+
+async def unpack(agent: Agent, ended) -> dict[str, bytes]:
+    data, entries = await read(agent, ended)
+    located = files.locate_files(entries)
+    contents = {name: data[start : start + entry.size] for name, (entry, start) in located.items()}
+    assert [entry.sha256 for entry, _ in located.values()] == [
+        hashlib.sha256(one).hexdigest() for one in contents.values()
+    ]
     return contents
 
 
@@ -43,6 +50,31 @@ async def test_files_arrive_and_leave_and_nothing_stays_behind(agent: Agent, su:
     await eventually(lambda: not os.path.lexists(ended.tail.strip()))
 
 
+async def test_modes_names_and_links_are_kept(agent: Agent) -> None:
+    name = "売上\u30001月\u00a0.csv"
+    make = (
+        f"umask 22; mkdir -m 700 d; echo a > d/{name}; ln d/* copy; ln -s $PWD/d/* latest; ln -s . self; chmod +x copy"
+    )
+    ended = await agent.run(f'cd "$RETURN_FILES_DIR"; {make}')
+    assert await unpack(agent, ended) == dict.fromkeys(["copy", f"d/{name}", "latest"], b"a\n")
+    assert [(entry.modes, entry.mode, entry.link) for entry in (await read(agent, ended))[1]] == [
+        ((0o755,), 0o755, ""),
+        ((0o700, 0o755), 0o700, ""),
+        ((0o777,), 0o777, f"d/{name}"),
+        ((0o777,), 0o777, "."),
+    ]
+
+
+@pytest.mark.parametrize("su", USERS)
+async def test_a_copy_of_the_parents_directory_is_not_private_but_the_original_is(agent: Agent, su: str) -> None:
+    order = agent.order('cd "$PARENT_FILES_DIR"; stat -c %a . ..; readlink gone', su=su)
+    order = replace(order, parents=b"{}", parent_files=(("up", Archive(1, 1, "n", 9)),))
+    (inbox := inbox_path(agent.spool, spool_name(order.key))).mkdir(0o700, parents=True)
+    (inbox / "gone").symlink_to("nowhere")
+    await agent.runner.start([order])
+    assert (await agent.end(order.key)).tail.split() == [b"755", b"700", b"nowhere"]
+
+
 async def test_a_step_does_not_start_if_its_files_have_vanished(agent: Agent) -> None:
     order = replace(agent.order("echo started"), parents=b"{}", parent_files=(("up", Archive(1, 1, "n", 9)),))
     await agent.runner.start([order])
@@ -50,7 +82,7 @@ async def test_a_step_does_not_start_if_its_files_have_vanished(agent: Agent) ->
     assert (ended.state, ended.started) == (ExecutionState.FAILED, None)
 
 
-async def test_what_is_no_plain_file_or_too_much_fails_the_run(agent: Agent) -> None:
+async def test_what_is_no_plain_file_or_too_much_is_refused(agent: Agent) -> None:
     (outside := agent.spool.parent / "outside").write_text("not the job's")
     for command, problem in [
         (f"ln -s {outside} a", "'a' is a link"),
@@ -59,11 +91,12 @@ async def test_what_is_no_plain_file_or_too_much_fails_the_run(agent: Agent) -> 
         ("mkfifo a", "pipe"),
         (f'cd /; rmdir "$RETURN_FILES_DIR"; ln -s {outside.parent} "$RETURN_FILES_DIR"', "is a link"),
         ("touch 'a\nb'", "no valid name"),
+        ("touch $(printf '\\377')", "no valid name"),
         ("seq 1001 | xargs touch", "1000"),
         ("head -c 1024 /dev/zero > a; echo > b", "files_limit of 1KB"),
     ]:
         ended = await agent.run(f'cd "$RETURN_FILES_DIR"; {command}', files_limit="1KB")
-        assert (ended.state, ended.files_size, tells_of_lost_data(ended.error)) == (ExecutionState.FAILED, 0, True)
+        assert (ended.state, ended.files_size, tells_of_lost_data(ended.error)) == (ExecutionState.SUCCESS, 0, True)
         assert problem.lower() in ended.error.lower()
     assert (await agent.run('head -c 1024 /dev/zero > "$RETURN_FILES_DIR/a"', files_limit="1KB")).files_size > 1024
     await eventually(lambda: not os.listdir(agent.spool / "files"))

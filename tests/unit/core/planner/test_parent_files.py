@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionState, NodeResult, ParentRun, TriggerOrigin
-from dkronpy.core.model.runs.files import list_parent_archives
+from dkronpy.core.model.runs.files import is_bundle, list_parent_archives
 from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data, without_private_data
@@ -35,7 +35,7 @@ def test_an_author_who_may_not_read_the_parent_gets_no_files() -> None:
 
 @pytest.mark.parametrize(
     ("parents", "may_run"),
-    [((PARENT,), True), ((), False), (fit_into_record([replace(PARENT, files=(ARCHIVE,) * 9999)]), False)],
+    [((PARENT,), True), ((), False), (fit_into_record([replace(PARENT, run_id=7, files=(ARCHIVE,) * 9999)]), False)],
 )
 def test_a_job_that_reads_files_only_runs_with_them(parents, may_run) -> None:
     assert (not describe_missing_data(after(*parents), JOB, ())) == may_run
@@ -46,3 +46,10 @@ def test_no_script_runs_without_the_files_of_a_former_parent(parent) -> None:
     edited = replace(JOB, parent_job=parent, executor_config={"command": "/opt/load.sh"})
     assert "no longer its parent" in describe_missing_data(after(PARENT), edited, ())
     assert not describe_missing_data(after(replace(PARENT, files=())), edited, ())
+
+
+def test_the_files_of_700_nodes_are_handed_on_as_a_bundle() -> None:
+    done = Execution("export", 1 << 60, 1, "", ExecutionState.SUCCESS, finished=6, files_size=70_000)
+    run = Run(replace(done, node=f"branch-{number}.shops.emea.intranet.example.com") for number in range(700))
+    (parent,) = fit_into_record([as_parent_run(run, None)])
+    assert ([is_bundle(archive) for archive in parent.files], parent.incomplete) == ([True], False)
