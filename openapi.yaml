@@ -2426,7 +2426,7 @@ paths:
       operationId: listFiles
       x-needs: output
       tags: [executions]
-      summary: The files that an execution has left.
+      summary: The files that an execution has left. A link is listed like the file to which it leads.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Execution'}
@@ -10123,13 +10123,14 @@ components:
     RunFile:
       type: object
       description: A file that an execution has left in `$RETURN_FILES_DIR`.
-      required: [job_name, execution_id, name, size, sha256]
+      required: [job_name, execution_id, name, size, sha256, mode]
       properties:
         job_name: {type: string}
         execution_id: {type: string}
         name: {type: string, description: Its path within that directory.}
         size: {type: integer, format: int64}
         sha256: {type: string}
+        mode: {type: integer, description: 'Its permissions, as `chmod` takes them. 420 is `rw-r--r--`.'}
     RunId: {type: string, pattern: '^[0-9]{1,19}$', description: Identifies a run of a job. It is the run's `group` as text.}
     RunInShort:
       type: object

@@ -1234,6 +1234,8 @@ class RunFile(TypedDict):
     """Its path within that directory."""
     size: int
     sha256: str
+    mode: int
+    """Its permissions, as `chmod` takes them. 420 is `rw-r--r--`."""
 
 
 class RunResult(TypedDict):

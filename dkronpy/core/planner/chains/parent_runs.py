@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun, tells_of_lost_data
+from dkronpy.core.model.runs.files import bundle_archives
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.differences import json_size
 
@@ -65,6 +66,11 @@ def fit_into_record(runs: Sequence[ParentRun], max_bytes: int = MAX_PARENT_RUNS_
 
 
 def _without_data(run: ParentRun) -> ParentRun:
-    if run.parameters or run.return_data or run.files:
-        run = replace(run, parameters={}, return_data={}, files=(), incomplete=True)
+    if run.parameters or run.return_data:
+        run = replace(run, parameters={}, return_data={}, incomplete=True)
+    if len(run.files) > 1:  # A bundle can't stand for the files of other runs, which a rerun may have kept.
+        is_own = all(archive.run_id == run.run_id for archive in run.files)
+        run = replace(
+            run, files=(bundle_archives(run.files),) if is_own else (), incomplete=run.incomplete or not is_own
+        )
     return with_side_runs(run, map(_without_data, run.chain.side_runs)) if run.chain.side_runs else run
