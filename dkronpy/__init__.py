@@ -2,4 +2,4 @@
 
 Throughout the code, a *fire* is a time at which a job is due."""
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
