@@ -101,7 +101,7 @@ class IndirectPing(WireRecord, frozen=True):
 
 
 class GossipAck(WireRecord, frozen=True):
-    """The answer to a ping. Serf uses the payload for its coordinates."""
+    """The answer to a ping. Serf's own nodes put their network coordinates into the payload, which is ignored."""
 
     kind: ClassVar = MessageType.ACK
     seq_no: U32 = 0

@@ -132,13 +132,7 @@ def _read_bool(value: Value) -> bool:
     return value
 
 
-def _read_float(value: Value) -> float:
-    if isinstance(value, bool) or not isinstance(value, int | float):
-        raise CodecError("expected a number")
-    return float(value)
-
-
-_PLAIN_READERS: Final[dict[Any, _Reader]] = {str: _read_text, bytes: _read_bytes, bool: _read_bool, float: _read_float}
+_PLAIN_READERS: Final[dict[Any, _Reader]] = {str: _read_text, bytes: _read_bytes, bool: _read_bool}
 
 # ---- writing
 

@@ -1,1 +1,1 @@
-"""Implements serf on top of SWIM's failure detection: tags, graceful leaving, events, queries and coordinates."""
+"""Implements serf on top of SWIM's failure detection: tags, graceful leaving, events and queries."""

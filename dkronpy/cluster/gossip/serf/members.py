@@ -101,15 +101,13 @@ class _Intent:
 
 @dataclass(eq=False, repr=False)
 class MemberTable:
-    """All members, by name. Calls `_refute` when others wrongly report that this node is leaving, and `_on_forget` with
-    the name of a member that was removed."""
+    """All members, by name. Calls `_refute` when others wrongly report that this node is leaving."""
 
     _context: GossipContext
     _profile: GossipProfile
     _me: str
     _clock: LamportClock
     _refute: Callable[[], None]
-    _on_forget: Callable[[str], None]
 
     def __post_init__(self) -> None:
         self._entries: dict[str, MemberEntry] = {}
@@ -261,7 +259,6 @@ class MemberTable:
         if self._entries.get(name) is entry and name != self._me:
             del self._entries[name]
             log.info("forgot member %s", name)
-            self._on_forget(name)
             self._changed()
 
     def _set_status(self, entry: MemberEntry, status: MemberStatus) -> None:

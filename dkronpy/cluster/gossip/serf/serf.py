@@ -14,7 +14,6 @@ from dkronpy.cluster.gossip.codec.messages import GossipAddress, Message, Messag
 from dkronpy.cluster.gossip.codec.serf_messages import JoinIntent, LeaveIntent, PastEvent, SerfState, encode_serf
 from dkronpy.cluster.gossip.context import EventReceived, GossipContext, LeaveDone, StartPushPull
 from dkronpy.cluster.gossip.profile import GossipProfile
-from dkronpy.cluster.gossip.serf.coordinates import LocalCoordinate
 from dkronpy.cluster.gossip.serf.internal_queries import InternalQueries, NameConflictResolver
 from dkronpy.cluster.gossip.serf.lamport import LamportClock, RecentItems
 from dkronpy.cluster.gossip.serf.members import MemberTable, decode_local_key, encode_tags
@@ -23,13 +22,11 @@ from dkronpy.cluster.gossip.swim.nodes import MEMBERLIST_PROTOCOL_VERSIONS, Swim
 from dkronpy.cluster.gossip.swim.sender import BroadcastQueue, retransmit_count
 from dkronpy.cluster.gossip.swim.swim import Swim
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.values.units import SECOND, DurationNs
+from dkronpy.core.values.units import DurationNs
 
 SERF_PROTOCOL_VERSIONS: Final = (2, 5, 4)
 """Minimum, maximum and current version of serf's protocol. The current one is 4, as in Dkron."""
 MAX_EVENT_BYTES: Final = 512
-COORDINATE_INTERVAL_NS: Final = 10 * SECOND
-"""The least time between updates of the coordinate. Only serf's tools use it, and an update costs more than a probe."""
 _MAX_QUEUED_BROADCASTS: Final = 4096
 """The most waiting broadcasts of each kind."""
 _USER_PREFIX: Final = bytes((MessageType.USER,))
@@ -75,8 +72,6 @@ class Serf:
         self._intents = BroadcastQueue()
         self._events = BroadcastQueue()
         self._recent = RecentItems[PastEvent](clocks.event)
-        self._coordinate = LocalCoordinate(rng)
-        self._next_observation = 0
         self._swim = Swim(
             context,
             profile,
@@ -87,7 +82,7 @@ class Serf:
             meta=encode_tags(tags) + local_key,
             encrypted=lambda: keyring is not None,
         )
-        self._members = MemberTable(context, profile, name, self._clock, self.announce_join, self._coordinate.forget)
+        self._members = MemberTable(context, profile, name, self._clock, self.announce_join)
         internal = InternalQueries(context, name, self._members, keyring)
         self.queries = QueryManager(context, profile, self._swim, self._members, self._query_clock, internal.answer)
         self._conflicts = NameConflictResolver(context, profile, self._swim, self.queries)
@@ -282,14 +277,6 @@ class Serf:
 
     def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         self._conflicts.on_conflict(node, address)
-
-    def on_ping_answer(self, node: SwimNode, round_trip: DurationNs, payload: bytes) -> None:
-        if self._context.now >= self._next_observation:
-            self._next_observation = self._context.now + COORDINATE_INTERVAL_NS
-            self._coordinate.observe(node.name, round_trip, payload)
-
-    def ack_payload(self) -> bytes:
-        return self._coordinate.payload()
 
     def local_state(self) -> bytes:
         times = {entry.member.name: entry.ltime for entry in self._members}

@@ -67,8 +67,7 @@ class _Relayed:
 
 @dataclass(eq=False, repr=False)
 class Prober:
-    """Calls `suspect` with each node that fails a probe. Calls `on_answer` with each node that answers in time, the
-    round-trip time, and the answer's payload."""
+    """Calls `suspect` with each node that fails a probe."""
 
     _context: GossipContext
     _profile: GossipProfile
@@ -77,8 +76,6 @@ class Prober:
     _awareness: Awareness
     _me: SwimNode
     suspect: Callable[[SwimNode], None]
-    on_answer: Callable[[SwimNode, DurationNs, bytes], None]
-    payload: Callable[[], bytes]
 
     def __post_init__(self) -> None:
         self._probe: _Probe | None = None
@@ -179,11 +176,8 @@ class Prober:
         """Handle an answer to a ping, which may have been on behalf of another node."""
         probe = self._probe
         if probe is not None and ack.seq_no == probe.ping.seq_no:
-            round_trip = self._context.now - probe.sent
             self._finish(probe)
             self._awareness.change(-1)
-            if round_trip <= self._profile.probe_timeout:
-                self.on_answer(probe.node, round_trip, ack.payload)
             return
         if (callback := self._checks.get(ack.seq_no)) is not None:
             callback()
@@ -213,7 +207,7 @@ class Prober:
             log.debug("a ping from %s is for %s", sender, ping.node)
             return
         to = _reply_address(ping, sender)
-        self._sender.send(to, GossipAck(ping.seq_no, self.payload()), self._nodes.get(ping.source_node))
+        self._sender.send(to, GossipAck(ping.seq_no), self._nodes.get(ping.source_node))
 
     def on_indirect_ping(self, request: IndirectPing, sender: GossipAddress) -> None:
         """Ping another node on behalf of the sender."""

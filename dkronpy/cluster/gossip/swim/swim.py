@@ -32,7 +32,6 @@ from dkronpy.cluster.gossip.swim.sender import (
     remaining_suspicion_time,
     suspicion_timeout,
 )
-from dkronpy.core.values.units import DurationNs
 
 log = logging.getLogger(__name__)
 
@@ -54,13 +53,6 @@ class Delegate(BroadcastSource, Protocol):
 
     def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         """Handle a second node, at `address`, that uses the same name."""
-
-    def on_ping_answer(self, node: SwimNode, round_trip: DurationNs, payload: bytes) -> None:
-        """Handle a node's answer to a ping, which carries that node's `ack_payload`."""
-
-    def ack_payload(self) -> bytes:
-        """Return the payload for answers to pings."""
-        ...
 
     def receive(self, body: bytes) -> None:
         """Handle a message of this layer. Raises CodecError."""
@@ -103,8 +95,6 @@ class Swim:
             self.awareness,
             self.me,
             suspect=lambda node: self._handle_suspect(Suspect(node.incarnation, node.name, name)),
-            on_answer=delegate.on_ping_answer,
-            payload=delegate.ack_payload,
         )
         self._leaving = False
         self._other_own_address: GossipAddress | None = None

@@ -46,7 +46,6 @@ async def test_serf_joins_our_node_and_both_see_all_changes(tmp_path: Path, key:
             await eventually(lambda: _member_has(ours, "theirs", {"role": "theirs", "colour": "red"}))
 
             assert "Successfully contacted all live nodes" in await serf.cli("reachability")
-            await eventually(lambda: _estimated(serf))
 
             await ours.gossip.leave()
             await serf.sees("ours", "left", 5)
@@ -267,16 +266,6 @@ async def _tags(serf: SerfAgent, name: str, tags: dict[str, str]) -> bool:
 
 async def _member_has(node: OurNode, name: str, tags: dict[str, str]) -> bool:
     return node.members()[name].tags == tags
-
-
-async def _estimated(serf: SerfAgent) -> bool:
-    """Round trips on one machine are below 100 ms, even if it is busy."""
-    try:
-        estimate = await serf.cli("rtt", "ours", "theirs")
-    except AssertionError:
-        return False
-    found = re.search(r"rtt: ([\d.]+) ms", estimate)
-    return found is not None and 0 < float(found[1]) < 100
 
 
 async def _holds(file: Path, text: str) -> bool:

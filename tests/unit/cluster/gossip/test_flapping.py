@@ -15,7 +15,7 @@ from tests.support.mentions import Mentions
 def test_changes_are_left_out_until_the_member_is_stable(caplog) -> None:
     caplog.set_level("INFO")
     context = GossipContext(random.Random(0))
-    table = MemberTable(context, LAN, "s1", LamportClock(0), lambda: None, lambda _: None)
+    table = MemberTable(context, LAN, "s1", LamportClock(0), lambda: None)
     node = SwimNode("a1", GossipAddress("10.0.0.2", 8946), b"")
     for minutes in [1] * 20 + [4]:
         table.on_join(node)

@@ -1,6 +1,5 @@
 """Messages, compared with bytes that Go's codec wrote."""
 
-import math
 from typing import Any
 
 import pytest
@@ -25,7 +24,7 @@ from dkronpy.cluster.gossip.codec.messages import (
     ip_text,
 )
 from dkronpy.cluster.gossip.codec.msgpack import CodecError, pack
-from dkronpy.cluster.gossip.codec.records import MAX_TEXT_BYTES, WireRecord, decode, encode, go_name
+from dkronpy.cluster.gossip.codec.records import MAX_TEXT_BYTES, decode, encode, go_name
 from dkronpy.cluster.gossip.codec.serf_messages import (
     JoinIntent,
     KeyRequest,
@@ -176,21 +175,6 @@ def test_names_of_fields() -> None:
     assert [go_name(name) for name in ("seq_no", "ltime", "status_ltimes", "from_", "id", "cc", "dest_addr", "ip")] == [
         *("SeqNo", "LTime", "StatusLTimes", "From", "ID", "CC", "DestAddr", "IP"),
     ]
-
-
-class Numbers(WireRecord, frozen=True):
-    """A record like serf's coordinates."""
-
-    vec: tuple[float, ...] = ()
-    error: float = 0.0
-
-
-def test_numbers_with_fractions() -> None:
-    wire = "82a54572726f72cb3ff8000000000000a356656393cb0000000000000000cbbff8000000000000cb400921fb54442d18"
-    numbers = Numbers((0.0, -1.5, math.pi), 1.5)
-    assert decode(Numbers, bytes.fromhex(wire))[0] == numbers
-    assert encode(numbers).hex() == wire
-    assert decode(Numbers, pack({"Vec": [1, 2], "Error": 3}))[0] == Numbers((1.0, 2.0), 3.0)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,6 @@ import base64
 import contextlib
 import random
 from collections.abc import Mapping
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -492,26 +491,6 @@ def test_each_lamport_clock_follows_its_own_messages() -> None:
     node.serf.send_event("e", b"")
     node.says(query(ltime=40), LeaveIntent(50, "n3"))
     assert node.serf.clocks() == LamportTimes(member=51, event=2, query=41)
-
-
-def test_answers_to_pings_carry_the_coordinate() -> None:
-    node = Node()
-    node.serf.handle(GossipPing(1, "me"), THEY)
-    (effect,) = node.serf.take_effects()
-    ack: Any = decode_message(effect.messages[0])  # type: ignore[union-attr]
-    assert ack.payload.startswith(b"\x01\x84")
-
-
-def test_only_one_answer_in_ten_seconds_moves_the_coordinate() -> None:
-    serf = Node().serf
-    peer: Any = SimpleNamespace(name="n1")
-    answer = serf.ack_payload()
-    payloads = set()
-    for second in range(25):
-        serf.set_time(second * SECOND)
-        serf.on_ping_answer(peer, SECOND // 100, answer)
-        payloads.add(serf.ack_payload())
-    assert len(payloads - {answer}) == 3
 
 
 @pytest.mark.parametrize("seed", seeds(2, full=50))

@@ -182,12 +182,6 @@ class Delegate:
     def on_conflict(self, node: SwimNode, address: GossipAddress) -> None:
         self.told.append(("conflict", node.name, address.host))
 
-    def on_ping_answer(self, node: SwimNode, round_trip: int, payload: bytes) -> None:
-        self.told.append(("answered", node.name, round_trip, payload))
-
-    def ack_payload(self) -> bytes:
-        return b"payload"
-
     def receive(self, body: bytes) -> None:
         self.told.append(("message", body))
 
@@ -436,7 +430,7 @@ def test_old_nodes_send_no_port_and_versions() -> None:
 # ---- probes
 
 
-def test_an_answered_probe_measures_the_round_trip() -> None:
+def test_an_answered_probe_counts_once() -> None:
     node = Lonely(peers=1)
     node.swim.awareness.change(2)
     to, ping = next(
@@ -444,9 +438,7 @@ def test_an_answered_probe_measures_the_round_trip() -> None:
     )
     assert to == address_of("n0")
     assert (ping.node, ping.source_node, ping.source_addr, ping.source_port) == ("n0", "me", ip_bytes(ME.host), ME.port)
-    node.context.advance(node.context.now + 1234)
     node.hear(GossipAck(ping.seq_no + 1, b"x"), GossipAck(ping.seq_no, b"x"), GossipAck(ping.seq_no, b"x"))
-    assert node.delegate.take() == [("answered", "n0", 1234, b"x")]
     assert node.swim.awareness.score == 1
 
 
@@ -510,9 +502,6 @@ def test_missing_answers_worsen_the_health_score(answers: list[str], score: int,
     node.wait(SECOND)
     assert node.swim.awareness.score == score
     assert node.state(ping.node) is state
-    assert not any(told[0] == "answered" for told in node.delegate.take()), (
-        "a late answer must not be used as a distance"
-    )
 
 
 def test_an_overloaded_node_waits_longer_for_answers() -> None:
@@ -545,7 +534,7 @@ def test_answers_to_pings_go_to_the_source_address() -> None:
         node.hear(ping, sender=sender)
         (effect,) = node.context.take_effects()
         assert isinstance(effect, SendPacket)
-        assert (effect.to, decode_message(effect.messages[0])) == (to, GossipAck(5, b"payload"))
+        assert (effect.to, decode_message(effect.messages[0])) == (to, GossipAck(5))
     node.hear(GossipPing(5, "another"), sender=sender)
     assert node.context.take_effects() == []
 
