@@ -10,7 +10,6 @@ import yaml
 from dkronpy.util.files.documents import INVISIBLE_CHARS, SCALAR_RESOLVERS, VerbatimFloat
 
 _TEXT_TAG: Final = "tag:yaml.org,2002:str"
-_Dumper: Final[type[yaml.SafeDumper]] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
 def to_yaml(data: object) -> str:
@@ -22,7 +21,7 @@ def to_yaml(data: object) -> str:
     return yaml.emit(events, None, dumper, allow_unicode=True, width=2**31 - 1)
 
 
-def _list_events(data: object, dumper: yaml.SafeDumper) -> list[yaml.Event]:
+def _list_events(data: object, dumper: yaml.CSafeDumper) -> list[yaml.Event]:
     """Return what `yaml.dump` would emit. That is several times slower, because it examines each repeated key again."""
     events: list[yaml.Event] = []
 
@@ -53,11 +52,11 @@ def _list_events(data: object, dumper: yaml.SafeDumper) -> list[yaml.Event]:
     return events
 
 
-class _BlockDumper(_Dumper):
+class _BlockDumper(yaml.CSafeDumper):
     """Writes texts of several lines as literal blocks."""
 
 
-class _ScriptDumper(yaml.SafeDumper):
+class _ScriptDumper(yaml.CSafeDumper):
     """Also writes blocks with tabs, emoji and trailing blanks, which the fast dumper quotes as one long line."""
 
     def analyze_scalar(self, scalar: str) -> yaml.emitter.ScalarAnalysis:
@@ -67,7 +66,7 @@ class _ScriptDumper(yaml.SafeDumper):
         return analysis
 
 
-def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
+def _represent_text(dumper: yaml.CSafeDumper, text: str) -> yaml.Node:
     style = None
     if "\x85" in text:
         style = '"'  # unless it is escaped, YAML reads this character as a line break
@@ -78,7 +77,7 @@ def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.Node:
     return dumper.represent_scalar(_TEXT_TAG, text, style=style)
 
 
-def _represent_number(dumper: yaml.SafeDumper, number: VerbatimFloat) -> yaml.Node:
+def _represent_number(dumper: yaml.CSafeDumper, number: VerbatimFloat) -> yaml.Node:
     return dumper.represent_scalar("tag:yaml.org,2002:float", str(number))
 
 

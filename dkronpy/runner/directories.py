@@ -28,7 +28,6 @@ from dkronpy.util.files.text import decode_document
 
 log = logging.getLogger(__name__)
 
-_YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 MAX_DIRECTORIES_PER_JOB: Final = 100
 _EXECUTION_DIRECTORY_PATTERN: Final = re.compile(r"[0-9]+-[0-9]+-.*", re.DOTALL)
 """Matches the name of an execution's directory. Other entries belong to the job, and are never deleted."""
@@ -158,7 +157,7 @@ def _parse_yaml(content: bytes) -> object:
     text = decode_document(content)
     parse_single_document(text)  # rejects what is nested or repeated too much for PyYAML
     try:
-        return yaml.load(text, _YAML_LOADER)
+        return yaml.load(text, yaml.CSafeLoader)
     except (ArithmeticError, LookupError, ValueError) as error:
         raise ValueError(f"a value does not fit its type ({error}): put it in quotes, without a tag") from error
 

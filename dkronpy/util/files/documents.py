@@ -24,7 +24,6 @@ _SURROGATE_PATTERN: Final = re.compile(r"\\u[dD][89a-fA-F]")
 INVISIBLE_CHARS: Final = "\u00a0\u2007\u202f\u200b\u2060\ufeff"
 """Characters that users copy from web pages together with a name, without seeing them."""
 _NON_SPACE_PATTERN: Final = re.compile(r"\S")
-_YAML_LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class VerbatimFloat(float):
@@ -189,7 +188,7 @@ def _reject_constant(text: str) -> object:
 
 
 def _parse_yaml(text: str, progress: Callable[[int, int], None] | None) -> list[Any]:
-    loader = _YAML_LOADER(text if progress is None else cast("str", _ProgressStream(text, progress)))
+    loader = yaml.CSafeLoader(text if progress is None else cast("str", _ProgressStream(text, progress)))
     try:
         return list(_YamlBuilder(loader.get_event))
     except yaml.MarkedYAMLError as error:

@@ -16,7 +16,7 @@ class Lines:
     @cached_property
     def _documents(self) -> list[yaml.Node]:
         try:
-            return [*yaml.compose_all(self._text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))]
+            return [*yaml.compose_all(self._text, yaml.CSafeLoader)]
         except yaml.YAMLError:  # Some JSON is no YAML, such as several values in a row.
             return []
 
