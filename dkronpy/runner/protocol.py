@@ -25,10 +25,11 @@ log = logging.getLogger(__name__)
 # lists its protocol versions. The runner answers `RunnerWelcome` with the highest version that both support,
 # or `Incompatible`. These three messages never change their format.
 #
-# After an upgrade an agent meets the older runner, which lives until its executions have ended. So an agent supports
-# every version since 1, and tells runners to end in the way the first release did (see `dkronpy.runner.takeover`).
+# After an upgrade or a downgrade, an agent meets the other release's runner, which lives until its executions have
+# ended. So a release also supports the last one's version.
 
-SUPPORTED_VERSIONS: Final = (1,)
+SUPPORTED_VERSIONS: Final = (1, 2)
+"""Version 2 adds `RunnerShutdown`."""
 
 MAX_MESSAGE_BYTES: Final = 256 << 20
 
@@ -76,13 +77,10 @@ class RunnerStart(msgspec.Struct, frozen=True, tag="start", array_like=True):
 
     call: int
     orders: list[Dispatch]
-    unused: bool = True
-    """A runner of 0.4.0 ignores scripts unless this is true."""
 
 
 class RunnerKill(msgspec.Struct, frozen=True, tag="kill", array_like=True):
-    """Stops an execution. `force` skips the grace period, but older runners ignore it. The reply's `done` says whether
-    the execution was running."""
+    """Stops an execution. `force` skips the grace period. The reply's `done` says whether it was running."""
 
     call: int
     key: ExecutionKey
@@ -94,6 +92,12 @@ class RunnerAck(msgspec.Struct, frozen=True, tag="ack", array_like=True):
 
     call: int
     keys: list[ExecutionKey]
+
+
+class RunnerShutdown(msgspec.Struct, frozen=True, tag="shutdown", array_like=True):
+    """Tells the runner to reject all further dispatches, and to exit once its executions are acknowledged."""
+
+    call: int
 
 
 class RunnerReply(msgspec.Struct, frozen=True, tag="reply", array_like=True):
@@ -110,7 +114,7 @@ class RunnerEvents(msgspec.Struct, frozen=True, tag="events", array_like=True):
     events: list[ExecutionEvent]
 
 
-type FromAgent = RunnerHello | RunnerStart | RunnerKill | RunnerAck
+type FromAgent = RunnerHello | RunnerStart | RunnerKill | RunnerAck | RunnerShutdown
 type FromRunner = RunnerWelcome | Incompatible | RunnerReply | RunnerEvents
 
 _encoder: Final = msgspec.msgpack.Encoder()
@@ -213,6 +217,8 @@ class RunnerConnection:
     def __init__(self, slot: RunnerSlot) -> None:
         self.slot = slot
         self.spool_id = ""
+        self.version = 0
+        """The version of the protocol that both sides use."""
         self.pid = 0
         """The runner's pid, or 0 if the runner is in another container, where signals can't reach it."""
         self.initial_executions: tuple[ExecutionStatus, ...] = ()
@@ -259,6 +265,10 @@ class RunnerConnection:
         """Acknowledge executions. The runner then deletes their output."""
         await self._call(RunnerAck(next(self._call_ids), list(keys)))
 
+    async def shut_down(self) -> None:
+        """Once this returns, the runner accepts no more dispatches."""
+        await self._call(RunnerShutdown(next(self._call_ids)))
+
     def close(self) -> None:
         """Disconnect. The runner and its executions continue."""
         self._on_lost = lambda: None
@@ -273,6 +283,7 @@ class RunnerConnection:
             raise RunnerError(f"the runner of {self.slot.path} doesn't answer") from None
         if isinstance(greeting, Incompatible):
             raise RunnerError(greeting.reason)
+        self.version = greeting.version
         self.spool_id = greeting.spool
         self.initial_executions = tuple(greeting.executions)
 
@@ -300,7 +311,7 @@ class RunnerConnection:
         self._calls.clear()
         self._on_lost()
 
-    async def _call(self, message: RunnerStart | RunnerKill | RunnerAck) -> RunnerReply:
+    async def _call(self, message: RunnerStart | RunnerKill | RunnerAck | RunnerShutdown) -> RunnerReply:
         if not self._channel.is_open:
             raise ConnectionResetError("the runner is gone")
         reply: asyncio.Future[RunnerReply] = self._loop.create_future()

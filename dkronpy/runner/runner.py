@@ -33,7 +33,7 @@ _MAX_WELCOME_OUTPUT_BYTES: Final = 16 << 20  # The agent reads further output fr
 class Runner:
     """Serves until no agent is connected and every execution is acknowledged, which means that its result is stored.
 
-    After SIGTERM or SIGINT, the runner starts nothing new, and exits once every execution is acknowledged."""
+    After `RunnerShutdown`, SIGTERM or SIGINT, it starts nothing new, and exits once all are acknowledged."""
 
     def __init__(self, spool: Spool, takeover: RunnerTakeover, environment: Mapping[str, str]) -> None:
         """The jobs' processes inherit `environment`. Raises: OSError."""
@@ -107,6 +107,9 @@ class Runner:
                 self._executions.ack(message.keys)
                 agent.send(RunnerReply(message.call))
                 self._exit_if_idle()
+            case protocol.RunnerShutdown():
+                self._begin_shutdown()
+                agent.send(RunnerReply(message.call))
             case _:
                 raise AssertionError(message)
 

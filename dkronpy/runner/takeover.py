@@ -153,24 +153,22 @@ async def _lock_or_shut_down(slot: RunnerSlot) -> bool:
 
 
 async def _request_shutdown(slot: RunnerSlot) -> bool:
-    """Ask a runner to reject further dispatches, and return whether it has confirmed that. An idle runner just exits.
-
-    Runners of the first release only react to TERM, and a second TERM makes them abandon their executions. So TERM is
-    sent once, followed by a dispatch for an execution that the runner already has. The runner rejects that in any case,
-    and its reason shows whether the TERM has arrived."""
+    """Make a runner reject further dispatches, and return whether it stays to finish executions. An idle one exits."""
     with closing(await RunnerConnection.open(slot)) as runner:
         if not runner.pid:
             raise OSError(f"the runner of {slot.path} is in another container: stop that container")
-        if not runner.initial_executions:
-            os.kill(runner.pid, signal.SIGTERM)
-            return False
-        signalled = False
+        await (runner.shut_down() if runner.version > 1 else _shut_down_by_signal(runner))
+        return bool(runner.initial_executions)
+
+
+async def _shut_down_by_signal(runner: RunnerConnection) -> None:
+    """Shut down a runner of release 0.5.0, which has no message for that. To learn whether the TERM has arrived, send a
+    dispatch for an execution that the runner already has. It rejects that in any case, and gives its reason."""
+    os.kill(runner.pid, signal.SIGTERM)
+    if runner.initial_executions:
         probe = Dispatch(*runner.initial_executions[0].key, executor="", config={})
         while (await runner.start([probe]))[probe.key] != SHUTTING_DOWN_REASON:
-            if not signalled:
-                os.kill(runner.pid, signal.SIGTERM)
-                signalled = True
-        return True
+            pass
 
 
 def _merge_journals(free: Sequence[RunnerSlot]) -> tuple[Journal, list[JournalRecord]]:

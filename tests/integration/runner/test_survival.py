@@ -384,7 +384,7 @@ async def test_a_newer_agent_uses_the_common_version(agent: Agent, monkeypatch: 
     await newer.connect()
     assert (await newer.run("echo old")).tail == b"old\n"
     await newer.runner.close()
-    monkeypatch.setattr("dkronpy.runner.protocol.SUPPORTED_VERSIONS", (2, 3))
+    monkeypatch.setattr("dkronpy.runner.protocol.SUPPORTED_VERSIONS", (3,))
     with pytest.raises(RunnerError, match="protocol versions"):
         await RunnerClient.connect(agent.spool, lambda _: None, lambda: None)
 

@@ -20,6 +20,7 @@ from dkronpy.runner.protocol import (
     RunnerHello,
     RunnerKill,
     RunnerReply,
+    RunnerShutdown,
     RunnerStart,
     RunnerWelcome,
     negotiate_version,
@@ -34,6 +35,7 @@ FROM_AGENT = [
     RunnerStart(1, [Dispatch(*KEY, "shell", {"a": "b"}, {"C": "d"})]),
     RunnerKill(2, KEY),
     RunnerAck(3, [KEY]),
+    RunnerShutdown(4),
 ]
 FROM_RUNNER = [
     RunnerWelcome(1, "spool", 7, [ExecutionStatus(KEY, None, 3), ExecutionStatus(KEY, 1, 9, ENDED)]),
