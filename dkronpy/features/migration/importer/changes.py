@@ -45,8 +45,6 @@ class ChangeKind(StrEnum):
     """The job ran on one machine. Without `--tag`, it runs on any one node."""
     UNWATCHED = "unwatched"
     """The job is imported as a shadow, which starts no runs, but its old scheduler can't be observed for comparison."""
-    OUTDATED = "outdated"
-    """The job stays as an earlier release imported it. `--replace` brings it closer to its source."""
 
 
 class ImportChange(NamedTuple):

@@ -62,9 +62,6 @@ class ImportedJob:
     """The number of executions that aren't in `executions`, but are uploaded separately once the job exists."""
     was_cut_over: bool = False
     """Whether the source shows that a cutover has stopped the job there."""
-    former_fields: tuple[Json, ...] = ()
-    """The fields that differ from `document`, as each earlier release wrote them for the same source. An existing job
-    keeps them, unless the import replaces jobs."""
     counterpart: Counterpart | None = None
     """Identifies the job in its old scheduler, for comparing their runs; None if that scheduler can't be observed."""
 

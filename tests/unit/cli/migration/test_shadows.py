@@ -1,4 +1,4 @@
-"""What commands say about shadows, and that no server of an earlier release gets one."""
+"""What commands say about shadows."""
 
 import dataclasses
 from pathlib import Path
@@ -10,7 +10,7 @@ from dkronpy.features.migration.model.migration import Counterpart, OldScheduler
 from tests.support.outside.fake_api import FakeServer, make_job, problem
 from tests.unit.cli.conftest import Dkron, mentions
 
-KNOWS = {"agent": {"timezone": "UTC", "shadows": "true"}}
+INDEX = {"agent": {"timezone": "UTC"}}
 
 
 @pytest.fixture
@@ -24,7 +24,7 @@ def files(server: FakeServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
 
 @pytest.mark.usefixtures("files")
 def test_an_import_names_nodes_that_are_not_there(dkron: Dkron, server: FakeServer) -> None:
-    server.on("GET", "/v1", KNOWS)
+    server.on("GET", "/v1", INDEX)
     result = dkron("import", "crontab", "crontab", "--shadow", "--old-node", "web1", "--dry-run", "--format", "pretty")
     assert "created   backup  (shadow)" in result.out
     assert "start an agent on web1" in result.err
@@ -39,7 +39,7 @@ def test_an_import_sets_counterparts_and_names_the_next_step(
     monkeypatch.setattr(
         imported_job, "with_target_tags", lambda job, _tags: dataclasses.replace(job, counterpart=counterpart)
     )
-    server.on("GET", "/v1", KNOWS)
+    server.on("GET", "/v1", INDEX)
     server.on("POST", "/v1/restore", [])
     server.on("PUT", "/v1/jobs/backup/counterpart", {})
     result = dkron("import", "crontab", "crontab", "--shadow", "--old-node", "a", "--old-node", "b")

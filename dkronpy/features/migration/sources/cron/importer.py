@@ -25,8 +25,6 @@ from dkronpy.util.plain_text import join_names
 CRON_PATH: Final = "/usr/bin:/bin:/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin"
 """The union of the PATHs of common crons. Debian's searches the first two directories (or its own PATH with -P), and
 cronie the first four."""
-_FORMER_PATH: Final = "/usr/bin:/bin"
-"""The PATH that release 0.1 gave to jobs."""
 
 NO_USER_CHANGE: Final = ImportChange(
     ChangeKind.MEANING,
@@ -272,10 +270,6 @@ def _set_command(draft: ImportedJob, stdin: str, user: str, env: dict[str, str],
         draft.add_change(*NO_USER_CHANGE)
     if stdin:
         options["payload"] = encode_payload(stdin)
-    draft.former_fields = tuple(
-        {"executor_config": config | options, "timezone": env.get("CRON_TZ", "")}
-        for config in _build_former_configs(draft.command, variables, user, env)
-    )
     if crontab.cron is CronKind.VIXIE:
         session = _open_pam_session(draft, crontab, user or crontab.owner)
         variables = _with_pam_variables(draft, variables, session.env, has_own_path="PATH" in env)
@@ -343,13 +337,6 @@ def _build_config(command: str, variables: Mapping[str, str], user: str, otherwi
     else:
         home = f"~{user}" if re.fullmatch(r"[a-z_][a-z0-9_.-]*", user) else user and '"$HOME"'
     return build_shell_config(line, variables, before=[f"cd {home} {otherwise}"] if home else [])
-
-
-def _build_former_configs(command: str, variables: dict[str, str], user: str, env: dict[str, str]) -> list[Json]:
-    """Return the configurations that release 0.1, and releases 0.2 and 0.3, wrote for the same line."""
-    first = _build_config(command, variables | {"PATH": env.get("PATH", _FORMER_PATH)}, user, "|| exit 1")
-    later = _build_config(command, variables, user, "|| exit 1")
-    return [first, later | {"command": re.sub(r"^cd ~nobody \|\| exit 1", "cd /", later["command"])}]
 
 
 def _expand_mailto(mailto: str, user: str) -> str:

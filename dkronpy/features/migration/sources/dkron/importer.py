@@ -195,7 +195,6 @@ def _convert_http(draft: ImportedJob) -> None:
         draft.add_change(ChangeKind.CODES, text)
     if config:  # Dkron's executor ignores the proxy of its environment.
         draft.document["executor_config"] = {"noProxy": "true"} | config
-        draft.former_fields = ({"executor_config": config},)
 
 
 def _convert_name(name: str) -> str:

@@ -65,12 +65,9 @@ def _convert_timer(draft: ImportedJob, timer: SystemdUnit, search_path: UnitSear
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
     expand = SpecifierExpander(timer)
     is_machine_known = len(search_path.folders) > 1  # a directory that stands alone may be from anywhere
-    former_zone = _set_schedule(draft, timer, expand, now, timer.machine.read_zone() if is_machine_known else "")
+    _set_schedule(draft, timer, expand, now, timer.machine.read_zone() if is_machine_known else "")
     service = _load_service(timer, search_path, expand)
-    former_configs = add_service(draft, service, read_locale(timer.machine) if is_machine_known else {})
-    draft.former_fields = tuple({"executor_config": config, "timezone": former_zone} for config in former_configs)
-    without_cwd = {option: text for option, text in draft.document["executor_config"].items() if option != "cwd"}
-    draft.former_fields += ({"executor_config": without_cwd},)  # as 0.4.0 wrote it
+    add_service(draft, service, read_locale(timer.machine) if is_machine_known else {})
     draft.document["concurrency"] = "forbid"
     if description := _description(timer) or _description(service):
         draft.document["displayname"] = description
@@ -116,8 +113,7 @@ def _load_service(timer: SystemdUnit, search_path: UnitSearchPath, expand: Speci
 
 def _set_schedule(
     draft: ImportedJob, timer: SystemdUnit, expand: SpecifierExpander, now: TimeNs, machine_zone: str
-) -> str:
-    """Set the job's schedules. Return the time zone that the timer itself gives the job, which may be empty."""
+) -> None:
     settings = {key: values for key in unit_files.TRIGGER_SETTINGS if (values := timer.all("Timer", key))}
     draft.schedule = "; ".join(f"{each.key}={each.text}" for values in settings.values() for each in values)
     if not settings and not any(_is_true(timer, key) for key in _EVENT_SETTINGS):
@@ -149,15 +145,13 @@ def _set_schedule(
     else:
         text, zone = entries[0] if entries else ("@manually", "")
         draft.document |= {"schedule": text, "timezone": zone}
-    own_zone = draft.document.get("timezone", "")
-    if needs_zone and not own_zone:
+    if needs_zone and not draft.document.get("timezone"):
         draft.document["timezone"] = machine_zone
     delayed = _set_spread(draft, timer)
     if calendars and _is_true(timer, "Persistent"):
         draft.document["catchup"] = {"window": UNLIMITED_CATCHUP_WINDOW, "policy": "latest"}
     if not repeats and not delayed:
         draft.source_fires = _source_fires(calendars, machine_zone)
-    return own_zone
 
 
 def _source_fires(calendars: Sequence[OnCalendar], zone: str) -> SourceFires:

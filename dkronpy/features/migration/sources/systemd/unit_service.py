@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from dkronpy.core.values.units import format_duration
 from dkronpy.features.migration.importer.changes import ChangeKind, ImportChange
-from dkronpy.features.migration.importer.dump import Json
 from dkronpy.features.migration.importer.imported_job import (
     ImportedJob,
     build_argv_config,
@@ -72,9 +71,8 @@ _MAX_REPEATED_CHARS: Final = 1_000_000
 """Limits the text that a job's command repeats: the values of variables, and the lines that load files."""
 
 
-def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]) -> list[Json]:
-    """Add what the service runs, and report the settings that have no equivalent. Return the configurations that
-    earlier releases wrote instead. Raises ValueError."""
+def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]) -> None:
+    """Add what the service runs, and report the settings that have no equivalent. Raises ValueError."""
     expand = SpecifierExpander(service)
     before: list[str] = []
     if folder := service.last("Service", "WorkingDirectory").read(expand.unquoted):
@@ -113,7 +111,6 @@ def add_service(draft: ImportedJob, service: SystemdUnit, locale: dict[str, str]
     draft.document |= {"executor": "shell", "executor_config": complete | directory}
     known = _LIMIT_SETTINGS.union(_PROCESS_SETTINGS, list_limit_settings(service), _command_settings(service))
     report_left_out(draft, service, "Service", known)
-    return [config, config | {"command": config["command"].replace(" || true\n", " || true || exit\n")}]
 
 
 def _read_account(draft: ImportedJob, service: SystemdUnit, expand: SpecifierExpander) -> str:

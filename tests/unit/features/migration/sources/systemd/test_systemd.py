@@ -155,10 +155,6 @@ def test_a_timer_has_the_zone_and_language_of_its_machine(tmp_path: Path) -> Non
     (job,) = read_timers([tmp_path / ETC / "a.timer"], "", NOW)
     assert (job.document["timezone"], command_of(job).env) == ("Asia/Tokyo", {"LANG": "ja_JP.UTF-8"})
     assert job.document["schedules"][1]["schedule"] == "@at 2027-01-01T00:00:00Z"
-    assert job.former_fields[0] == {
-        "executor_config": {"command": "/bin/true", "clean_env": "true", "kill_grace": "1m30s"},
-        "timezone": "",
-    }
     assert "zone" in kinds(one(tmp_path, "[Timer]\nOnCalendar=02:00\n"))
 
 
@@ -353,10 +349,9 @@ def test_rejects_files_that_are_no_timers(tmp_path: Path) -> None:
         read_timers([tmp_path / "c.timer"], "", NOW)
 
 
-def test_the_command_that_0_1_wrote_is_known(tmp_path: Path) -> None:
+def test_an_optional_command_does_not_stop_the_next(tmp_path: Path) -> None:
     job = ran(tmp_path, "Type=oneshot\nExecStart=-/bin/a\nExecStart=/bin/b")
     assert job.document["executor_config"]["command"] == "/bin/a || true\n/bin/b"
-    assert job.former_fields[1]["executor_config"]["command"] == "/bin/a || true || exit\n/bin/b"
 
 
 def test_privileges_before_commands_are_reported(tmp_path: Path) -> None:
