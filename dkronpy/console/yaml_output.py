@@ -21,7 +21,7 @@ def to_yaml(data: object) -> str:
     return yaml.emit(events, None, dumper, allow_unicode=True, width=2**31 - 1)
 
 
-def _list_events(data: object, dumper: yaml.CSafeDumper) -> list[yaml.Event]:
+def _list_events(data: object, dumper: yaml.representer.SafeRepresenter) -> list[yaml.Event]:
     """Return what `yaml.dump` would emit. That is several times slower, because it examines each repeated key again."""
     events: list[yaml.Event] = []
 
@@ -56,7 +56,7 @@ class _BlockDumper(yaml.CSafeDumper):
     """Writes texts of several lines as literal blocks."""
 
 
-class _ScriptDumper(yaml.CSafeDumper):
+class _ScriptDumper(yaml.SafeDumper):
     """Also writes blocks with tabs, emoji and trailing blanks, which the fast dumper quotes as one long line."""
 
     def analyze_scalar(self, scalar: str) -> yaml.emitter.ScalarAnalysis:
@@ -66,7 +66,7 @@ class _ScriptDumper(yaml.CSafeDumper):
         return analysis
 
 
-def _represent_text(dumper: yaml.CSafeDumper, text: str) -> yaml.Node:
+def _represent_text(dumper: yaml.representer.SafeRepresenter, text: str) -> yaml.Node:
     style = None
     if "\x85" in text:
         style = '"'  # unless it is escaped, YAML reads this character as a line break
@@ -77,7 +77,7 @@ def _represent_text(dumper: yaml.CSafeDumper, text: str) -> yaml.Node:
     return dumper.represent_scalar(_TEXT_TAG, text, style=style)
 
 
-def _represent_number(dumper: yaml.CSafeDumper, number: VerbatimFloat) -> yaml.Node:
+def _represent_number(dumper: yaml.representer.SafeRepresenter, number: VerbatimFloat) -> yaml.Node:
     return dumper.represent_scalar("tag:yaml.org,2002:float", str(number))
 
 
