@@ -21,7 +21,7 @@ def to_yaml(data: object) -> str:
     return yaml.emit(events, None, dumper, allow_unicode=True, width=2**31 - 1)
 
 
-def _list_events(data: object, dumper: yaml.representer.SafeRepresenter) -> list[yaml.Event]:
+def _list_events(data: object, dumper: _BlockDumper | _ScriptDumper) -> list[yaml.Event]:
     """Return what `yaml.dump` would emit. That is several times slower, because it examines each repeated key again."""
     events: list[yaml.Event] = []
 

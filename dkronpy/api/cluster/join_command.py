@@ -197,8 +197,6 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         if not settings.encrypt:
             raise HttpError(409, "agents can only dial in if the cluster has a key: start the servers with --encrypt")
         servers = _living_servers(nodes_of(self._cluster))
-        if old := [server.name for server in servers if server.protocol_level < 2]:
-            raise HttpError(409, f"agents can't dial in at {', '.join(old)}: upgrade the servers, or use --gossip")
         try:
             is_in_use = bool(self._catalog.enrolments.list_valid())
             certificate = await self._catalog.authority.ensure(create_authority, is_in_use=is_in_use, by=by)

@@ -4,8 +4,8 @@ Such nodes only accept TCP connections of their own user (see `util/net/peers.py
 a datagram, and etcd only checks certificates. So each node has a random *local key*, which it announces after its tags.
 Only members learn it, because they join by TCP.
 
-Nodes of 0.4.0, and those with `allow-unencrypted`, announce no key. Anybody could get in through them, so nothing is
-lost by working without keys for as long as one of them is a member."""
+Nodes with `allow-unencrypted` announce no key. Anybody could get in through them, so nothing is lost by working
+without keys for as long as one of them is a member."""
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -54,8 +54,11 @@ TIMING_FIELDS: Final = (
     "expires_at",
 )  # fmt: skip
 """The fields that decide when a job fires."""
-FENCE_TAG: Final = "dkron_needs_release"
-"""A tag that no node has. The store has it in jobs that release 0.4.0 would start without heeding a newer field."""
+FENCE_TAG: Final = "dkron_needs_release_0_6"
+"""A tag that no node has. The store has it in jobs that the last release would start without heeding a newer field.
+Each release needs a name of its own for it, because the last one removes the tag that it knows."""
+_FENCE_TAG_OF_0_5: Final = "dkron_needs_release"
+"""Release 0.5.0 stores this in jobs with `approval` or `same_node`."""
 
 
 class Concurrency(StrEnum):
@@ -337,14 +340,19 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         if self.stored_disabled:
             msgspec.structs.force_setattr(self, "disabled", False)
             msgspec.structs.force_setattr(self, "stored_disabled", False)
+        # A fence stays if an older server has dropped its field in an edit, so that the job doesn't run without it.
+        if _FENCE_TAG_OF_0_5 in self.tags and (self.same_node or self.approval is not None):
+            self._remove_tag(_FENCE_TAG_OF_0_5)
         if FENCE_TAG in self.tags and self.is_fenced:
-            tags = {name: value for name, value in self.tags.items() if name != FENCE_TAG}
-            msgspec.structs.force_setattr(self, "tags", tags)
+            self._remove_tag(FENCE_TAG)
+
+    def _remove_tag(self, tag: str) -> None:
+        msgspec.structs.force_setattr(self, "tags", {name: value for name, value in self.tags.items() if name != tag})
 
     @property
     def is_fenced(self) -> bool:
-        """Whether the job is stored with `FENCE_TAG`."""
-        return self.same_node or self.approval is not None
+        """Whether the job has a field that the last release must not ignore, and so is stored with `FENCE_TAG`."""
+        return False
 
     @property
     def awaits_cutover(self) -> bool:

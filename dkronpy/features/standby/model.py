@@ -119,8 +119,6 @@ class SyncRequest(msgspec.Struct, frozen=True, gc=False):
     resume_after: int = 0
     """How far the sender got before a sync failed. It asks for all records then, because the other store may have been
     restored. A server that can rule that out continues after this revision instead."""
-    repeats_renames: bool = True
-    """A cluster of 0.4.0 refuses renames unless its standby sends this."""
 
 
 class BackfillCancellation(msgspec.Struct, frozen=True, gc=False):

@@ -1,5 +1,5 @@
 """Restores a backup into a store and a history that no server uses. Until that is done, a marker in the store keeps
-servers from starting. Jobs are written last, because servers of release 0.4.0 don't know the marker."""
+servers from starting."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Container, Mapping
@@ -26,7 +26,6 @@ from dkronpy.storage.backup.file import (
     read_backup,
 )
 from dkronpy.storage.catalog.keys import Keys, encode
-from dkronpy.storage.catalog.kinds import OnBackup
 from dkronpy.storage.catalog.writers.secrets import NoKeyError, SecretCipher
 from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, History
 from dkronpy.storage.history.rules import MAX_INT64
@@ -94,9 +93,7 @@ async def restore(
         values.pop(keys.pause(), None)
         pause = Pause(paused_at, reason="restored from a backup", by="dkron restore", restored=True)
         await store.commit([], [Put(keys.pause(), encode(pause))])
-    last_kinds = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is OnBackup.RESTORED_LAST}
-    ordered = sorted(values.items(), key=lambda pair: keys.split(pair[0])[0] in last_kinds)
-    await _put_all(store, dict(ordered), lambda count: progress(line_count + count))
+    await _put_all(store, values, lambda count: progress(line_count + count))
     if finish is not None:
         await finish()
     await store.commit([], [Delete(keys.restore_marker)])

@@ -25,8 +25,6 @@ class OnBackup(enum.Enum):
     """What a backup and a restore do with a record."""
 
     RESTORED = enum.auto()
-    RESTORED_LAST = enum.auto()
-    """A server that starts during the restore must not find the record before all others are there."""
     ENCRYPTED = enum.auto()
     """The record is restored, but the backup has it encrypted, because whoever knows it can start or report runs."""
     OMITTED = enum.auto()

@@ -49,7 +49,6 @@ def test_a_cluster_of_three(cluster: Cluster) -> None:
 
 @pytest.mark.needs("etcd")
 def test_an_open_cluster_closes_one_server_at_a_time(cluster: Cluster) -> None:
-    """With these options, a node is on the wire what every node of 0.4.0 without a key is."""
     for server in cluster.servers:
         server.options += ["--allow-unencrypted", "--allow-unauthenticated"]
     cluster.start()

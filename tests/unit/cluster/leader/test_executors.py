@@ -71,9 +71,6 @@ async def test_the_store_has_what_the_nodes_have(monkeypatch) -> None:
         assert "count" not in executors.known_executors()
 
 
-def test_releases_read_each_others_inventories() -> None:
-    """A leader of 0.4.0 sends no secrets, scripts or limits to a node unless these places hold true."""
-    sent = msgspec.msgpack.decode(msgspec.msgpack.encode(Inventory("spool", ())))[1:]
-    assert [place for place, value in enumerate(sent) if value is True] == [2, 4, 6, 8, 9, 10]
+def test_an_option_of_an_unknown_type_is_text() -> None:
     later = msgspec.msgpack.encode({"name": "count", "options": [{"name": "at", "type": "moment"}], "icon": "x"})
     assert msgspec.msgpack.decode(later, type=PluginDescription).options[0].type == OptionType.TEXT
