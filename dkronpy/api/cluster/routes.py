@@ -107,7 +107,6 @@ class ClusterRoutes(ContextResource, tag="cluster"):
             "timezone": default_zone().name,
             "backend": str(settings.backend),
             "backend_status": "200" if self._mirror.healthy else "503",
-            "shadows": "true",  # The command line of 0.4.0 asks before it makes a shadow.
         }
         # Dkron reports these statistics of serf, its gossip library. The keys that are always 0 exist for its clients.
         serf = {

@@ -43,11 +43,11 @@ _encode: Final = msgspec.json.Encoder().encode
 
 
 def encode(record: object) -> bytes:
-    """Return a record as the store keeps it. Release 0.4.0 ignores fields that it doesn't know, so a job that must not
-    run without them gets a tag for which such a leader finds no node."""
+    """Return a record as the store keeps it. The last release ignores fields that it doesn't know, so a job that must
+    not run without them gets a tag for which such a leader finds no node."""
     job = getattr(record, "job", record)
     if type(job) is Job and job.is_fenced:
-        fenced = msgspec.to_builtins(job) | {"tags": job.tags | {FENCE_TAG: "0.5.0"}}
+        fenced = msgspec.to_builtins(job) | {"tags": job.tags | {FENCE_TAG: "true"}}
         record = fenced if job is record else msgspec.to_builtins(record) | {"job": fenced}
     return _encode(record)
 
@@ -80,8 +80,7 @@ class Keys:
         self.zone = add(SingletonKind("timezone", ClusterZone, SHARED_LIFE_CYCLE))
         # Jobs are not PROTECTED as a kind. That depends on the job, because a job from a directory can be read again.
         blocks_deletion = replace(SHARED_LIFE_CYCLE, job=OnDelete.REFUSED, channel=OnDelete.REFUSED)
-        job_life_cycle = replace(blocks_deletion, backup=OnBackup.RESTORED_LAST)
-        self.job = add(NamedKind("jobs", Job, job_life_cycle, rename=Rename.job))
+        self.job = add(NamedKind("jobs", Job, blocks_deletion, rename=Rename.job))
         edit_life_cycle = replace(LOCAL_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)
         self.edit = add(NumberedKind("edits", Edit, edit_life_cycle, mirrored=False))
         state_life_cycle = replace(SHARED_JOB_LIFE_CYCLE, channel=OnDelete.KEPT)
@@ -108,7 +107,7 @@ class Keys:
         calendar_life_cycle = replace(CONFIG_LIFE_CYCLE, job=OnDelete.KEPT)
         self.calendar = add(NamedKind("calendars", CalendarRecord, calendar_life_cycle, correct_times=correct_calendar))
         self.concurrency_group = add(QuotedKind("groups", records.ConcurrencyGroup, SHARED_LIFE_CYCLE))
-        self.cursor = add(SingletonKind("cursor", records.Cursor, replace(outlives_job, backup=OnBackup.RESTORED_LAST)))
+        self.cursor = add(SingletonKind("cursor", records.Cursor, outlives_job))
         self.pause = add(SingletonKind("pause", records.Pause, SHARED_LIFE_CYCLE, correct_times=correct_pause))
         self.settings = add(SingletonKind("settings", records.ClusterSettings, CONFIG_LIFE_CYCLE))
         self.secret = add(NamedKind("secrets", SecretRecord, replace(CONFIG_LIFE_CYCLE, standby=OnStandby.TWO_WAY)))

@@ -1,12 +1,10 @@
 """A step with `same_node` runs where its parent ran."""
 
-import msgspec
 import pytest
 
-from dkronpy.core.model.job import FENCE_TAG, Edit, Job, parse_job
+from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.fields import SpecError
-from dkronpy.storage.catalog.keys import encode
 from tests.simulation.core.test_scheduling import quiet, run
 from tests.simulation.world import World
 
@@ -79,9 +77,3 @@ def test_a_job_that_has_no_single_node_to_follow_is_refused(fields, field):
     with pytest.raises(SpecError) as caught:
         parse_job({"name": "load", "same_node": True, **fields})
     assert [name for name, _ in caught.value.errors] == [field]
-
-
-def test_only_the_stored_job_has_the_tag_that_stops_older_leaders():
-    assert FENCE_TAG in msgspec.json.decode(encode(STEP))["tags"]
-    assert FENCE_TAG in msgspec.json.decode(encode(Edit(1, job=STEP)))["job"]["tags"]
-    assert msgspec.json.decode(encode(STEP), type=Job) == STEP

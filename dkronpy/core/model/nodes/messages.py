@@ -197,7 +197,7 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """Accept an `Attach`, and list the unacknowledged executions in the node's spool. Their results precede this
     message as `ExecutionEnded`.
 
-    The unused fields keep their places in the array. A leader of protocol level 1 needs them to be true."""
+    The unused fields keep the others at their places in the array. Release 0.5.0 has three more booleans at its end."""
 
     spool: str
     executions: tuple[ExecutionStatus, ...]
@@ -210,9 +210,6 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     unused_6: bool = True
     limits: NodeLimits = NO_LIMITS
     """The node's limits. It ends the session when they change."""
-    unused_8: bool = True
-    unused_9: bool = True
-    unused_10: bool = True
 
 
 class DispatchRejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):

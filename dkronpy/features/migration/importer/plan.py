@@ -187,7 +187,7 @@ def _plan_job(
     if job.problem:
         return ImportPlan(job, ImportAction.REFUSED, job.problem)
     if stored is not None:
-        job = _with_kept_fields(job, stored, replace=replace)
+        job = _with_kept_fields(job, stored)
     plan = ImportPlan(job, ImportAction.CREATED)
     new: model.Job | None = None
     with_defaults = {name: job.document.get(name, default) for name, default in _JOB_DEFAULTS.items()}
@@ -292,15 +292,9 @@ def _describe_conflict(job: ImportedJob, stored: Mapping[str, Any], fields: Sequ
     return f"the job with this name here {source} and {differs}: {fix}"
 
 
-def _with_kept_fields(job: ImportedJob, stored: Mapping[str, Any], *, replace: bool) -> ImportedJob:
-    """Return the job with the fields that an existing one keeps. What only differs because an earlier release imported
-    it is no conflict."""
+def _with_kept_fields(job: ImportedJob, stored: Mapping[str, Any]) -> ImportedJob:
+    """Return the job with the fields that an existing one keeps."""
     kept = {name: stored[name] for name in job.suggested_fields if name in stored}
-    former = next((fields for fields in job.former_fields if not _differences(stored, fields)), {})
-    if not replace and (outdated := _differences(job.document, former)):
-        text = f"an earlier release imported it, and this one writes {' and '.join(outdated)} more exactly"
-        job = job.with_change(ChangeKind.OUTDATED, f"{text}: --replace updates the job")
-        kept |= former
     return dataclasses.replace(job, document={**job.document, **kept})
 
 

@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 
 from dkronpy.features.migration.sources.cron import files
-from dkronpy.features.migration.sources.cron.importer import CRON_PATH
 from tests.support.outside.fake_api import FakeServer, Request
 from tests.support.valid_job import valid_job
 from tests.unit.cli.conftest import Dkron, mentions
@@ -29,7 +28,7 @@ def jobs(server: FakeServer) -> dict[str, Any]:
         return []
 
     server.on("GET", "/v1/jobs", lambda request: [] if "counterpart" in request.query else [*kept.values()])
-    server.on("GET", "/v1", {"agent": {"timezone": "America/New_York", "shadows": "true"}})
+    server.on("GET", "/v1", {"agent": {"timezone": "America/New_York"}})
     server.on("GET", "/v1/calendars", [])
     server.on("POST", "/v1/restore", restore)
     return kept
@@ -114,28 +113,17 @@ def test_another_job_may_have_the_name(
     assert mentions(dkron("import", "crontab", path, "--user", "alice").err, "x: exists…differs in schedule")
 
 
-@pytest.mark.parametrize(
-    ("user", "first_line", "path"),
-    [
-        ("nobody", "cd ~nobody || exit 1", "/usr/bin:/bin"),  # 0.1
-        ("nobody", "cd /", CRON_PATH),
-        ("appsvc", "cd ~appsvc || exit 1", CRON_PATH),
-    ],
-)
-def test_importing_again_mends_a_job_of_an_earlier_release(
-    dkron: Dkron, jobs: dict[str, Any], tmp_path: Path, user: str, first_line: str, path: str
-) -> None:
+def test_importing_again_only_changes_a_job_with_replace(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:
     (tmp_path / "etc/cron.d").mkdir(parents=True)
     (tmp_path / "etc/timezone").write_text("Asia/Tokyo\n")
-    command = ("import", "crontab", tab(tmp_path / "etc/cron.d/a", f"{user} [ -x x ] && x", f"{user} y"))
+    command = ("import", "crontab", tab(tmp_path / "etc/cron.d/a", "nobody [ -x x ] && x", "nobody y"))
     dkron(*command)
     current = copy.deepcopy(jobs["x"])
     jobs["x"] |= {"timezone": "", "metadata": {"imported_from": f"{command[2]}, line 7"}}
-    jobs["x"]["executor_config"] |= {"command": f"{first_line}\n[ -x x ] && x", "env": f"PATH={path},SHELL=/bin/sh"}
+    jobs["x"]["executor_config"]["command"] = "cd ~nobody || exit 1\n[ -x x ] && x"  # as an earlier release wrote it
     jobs["y"]["tags"] = {"node": "db1"}
     x, y = json.loads(dkron(*command, "--format", "json").out)
-    assert (x["name"], x["action"], y["action"]) == ("x", "unchanged", "kept")
-    assert "outdated" in [change["kind"] for change in x["changes"]]
+    assert (x["name"], x["action"], y["action"]) == ("x", "kept", "kept")
     assert mentions(y["problem"], "differs in tags…--replace")
     assert dkron(*command, "--replace").code == 0
     assert (jobs["x"], current["timezone"]) == (current, "Asia/Tokyo")

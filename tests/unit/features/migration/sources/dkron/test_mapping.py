@@ -259,7 +259,6 @@ def test_an_http_job_uses_no_proxy_and_reports_an_expected_redirect() -> None:
     config = {"method": "GET", "url": "http://localhost/", "expectCode": "200,302"}
     (job,) = take(v4(executor="http", executor_config=config))
     assert job.document["executor_config"] == {**config, "noProxy": "true"}
-    assert job.former_fields == ({"executor_config": config},)
     assert kinds(job) == [ChangeKind.CODES]
 
 
