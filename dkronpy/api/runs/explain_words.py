@@ -32,6 +32,8 @@ _MAX_NAMED_NODES: Final = 5
 _MIN_EXPLAINED_DELAY_NS: Final = 5 * SECOND
 _WAIT_WORDS: Final = {
     Reason.PAUSED: "it waited for the end of a pause",
+    Reason.EXCLUDED: "it waited for the end of a blackout",
+    Reason.CATCHING_UP: "it waited for late runs of the job",
     Reason.OVERLAP: "it waited for an earlier run to end",
     Reason.GROUP_FULL: "it waited for a place in its concurrency group",
     Reason.NO_TARGET: "it waited for a node with the job's tags",

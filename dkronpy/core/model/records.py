@@ -46,6 +46,9 @@ class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Notifications exist for all outage messages that were due up to this time."""
     burst_periods: tuple[TimeRange, ...] = ()
     """When leaders were working on the current burst of triggers. That time does not count as lateness."""
+    restored: TimeNs = 0
+    """When the store was restored from a backup. What was due by then may have run since the backup, so it doesn't
+    start."""
 
     def decided_until(self, job: str) -> TimeNs:
         """Return the time up to which the cursor covers the fires of this job."""
@@ -315,7 +318,7 @@ class BackfillProgress(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     started: int = 0
     ended: TimeNs = 0
     stopped: bool = False
-    """Whether the job has been a shadow meanwhile. The backfill then starts no more fires."""
+    """Whether the job has been a shadow or was restored meanwhile. The backfill then starts no more fires."""
 
 
 # ---- What a request with an Idempotency-Key has done.

@@ -37,6 +37,7 @@ def take_inputs(scheduler: SchedulerState, now: TimeNs) -> None:
         _reconcile_inventory(scheduler, *inbox.inventories.popleft())
     scheduler.begin_edits(now)
     scheduler.update_candidates()
+    scheduler.check_holds()
 
 
 def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Inventory) -> None:

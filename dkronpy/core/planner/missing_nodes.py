@@ -14,7 +14,15 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import MIN_DEFAULT_WINDOW_NS, CatchupPolicy, Job, RetryTarget
 from dkronpy.core.model.job_state import JobState, last_finished_execution
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger, parse_execution_id
+from dkronpy.core.model.runs.execution import (
+    CATCH_UP_REASONS,
+    Execution,
+    ExecutionState,
+    Obstacle,
+    Reason,
+    Trigger,
+    parse_execution_id,
+)
 from dkronpy.core.model.runs.explanation import describe_obstacle
 from dkronpy.core.planner.placement.targeting import UNIVERSAL_EXECUTORS, CandidateNodes, node_count
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, max_executions_for
@@ -124,16 +132,6 @@ def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picke
     return absent[: max(min(count, _max_nodes(job, run, [*picked, *absent])) - len(picked), 0)]
 
 
-def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
-    """Return the job's oldest queued run, except for runs that wait for nodes which the others don't need."""
-    for run_id in scheduler.queue.by_job.get(job.name, ()):
-        run = scheduler.runs.placeholder(job.name, run_id)
-        awaits_own_nodes = run.not_before and required_nodes(scheduler, job, run)
-        if not awaits_own_nodes or find_nodes(scheduler, job, run)[1] is None:
-            return run
-    return None
-
-
 def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
     """Return the obstacle for a job that nodes refuse or whose executor they may lack. `refusing` has (node, reason)
     pairs. Return None if only the job's tags can be the cause."""
@@ -167,26 +165,34 @@ def node_wait_deadline(
 
 def max_node_wait(job: Job, schedule: Schedule | None, fire: TimeNs | None) -> DurationNs:
     """Return how long a fire waits for a node that is expected back. None stands for a run that a user starts."""
-    if fire is None:
-        window = job.catchup.shortest_window
-    elif _forbids_late_start(job, Trigger.SCHEDULE) and (schedule is None or schedule.grace is None):
-        window = 0
-    else:
-        window = catchup_window(job, schedule, fire)
-    return job.wait_for_target or max(window, ON_TIME_TOLERANCE_NS)
+    return job.wait_for_target or _window(job, schedule, fire)
 
 
 def _node_wait_of(scheduler: SchedulerState, job: Job, run: Execution) -> DurationNs:
-    """Return `max_node_wait` for a run. By default, a step has the window of the fire that has started its chain, and
-    a run for a later time has that of a one-time job."""
+    return job.wait_for_target or start_window(scheduler, job, run)
+
+
+def start_window(scheduler: SchedulerState, job: Job, run: Execution) -> DurationNs:
+    """Return how long a run may be kept from starting. By default, a step has the window of the fire that has started
+    its chain, and a run for a later time has that of a one-time job."""
     if run.trigger is Trigger.SCHEDULE:
-        return max_node_wait(job, scheduler.schedule(job), run.fire)
-    if job.catchup.window is None and not job.wait_for_target:
+        return _window(job, scheduler.schedule(job), run.fire)
+    if job.catchup.window is None:
         if run.is_planned:
             return job.catchup.longest_window
         if root := _scheduled_root(scheduler, job, run):
             return max(catchup_window(root, scheduler.schedule(root), run.chain_time), MIN_DEFAULT_WINDOW_NS)
-    return max_node_wait(job, None, None)
+    return _window(job, None, None)
+
+
+def _window(job: Job, schedule: Schedule | None, fire: TimeNs | None) -> DurationNs:
+    if fire is None:
+        window = job.catchup.shortest_window
+    elif job.catchup.policy is CatchupPolicy.NONE and (schedule is None or schedule.grace is None):
+        window = 0
+    else:
+        window = catchup_window(job, schedule, fire)
+    return max(window, ON_TIME_TOLERANCE_NS)
 
 
 def _scheduled_root(scheduler: SchedulerState, job: Job, run: Execution) -> Job | None:
@@ -201,8 +207,7 @@ def _scheduled_root(scheduler: SchedulerState, job: Job, run: Execution) -> Job 
 def unsent_deadline(scheduler: SchedulerState, job: Job, execution: Execution) -> TimeNs:
     """Return until when an unsent execution waits for its node. It must not keep the job's next fire from starting on
     the other nodes."""
-    is_from_fire = execution.trigger is Trigger.SCHEDULE and execution.waited_for in ("", Reason.NO_TARGET)
-    since = execution.fire if is_from_fire else execution.not_before or execution.decided
+    since = execution.due if _is_timed_by_fire(execution) else execution.not_before or execution.decided
     until = since + _node_wait_of(scheduler, job, execution)
     if job.may_overlap and job.catchup.policy is not CatchupPolicy.LATEST:
         return until
@@ -212,16 +217,22 @@ def unsent_deadline(scheduler: SchedulerState, job: Job, execution: Execution) -
     return min(until, following or until)
 
 
+def _is_timed_by_fire(execution: Execution) -> bool:
+    """Return whether the window began with the fire. That of a run that has queued for other runs begins at its
+    start."""
+    waited_for = execution.waited_for
+    return execution.trigger is Trigger.SCHEDULE and (not waited_for or waited_for in CATCH_UP_REASONS)
+
+
 def is_dispatch_expired(scheduler: SchedulerState, job: Job, execution: Execution, now: TimeNs) -> bool:
-    """Return whether it is too late to send a dispatch that its node never got. Only first attempts of fires expire,
-    and not if the run has waited for other runs. The catch-up policy has already allowed the run, so it is ignored."""
-    if execution.trigger is not Trigger.SCHEDULE or execution.attempt > 1:
+    """Return whether it is too late to send a first attempt that its node never got. The catch-up policy has already
+    allowed the run, so it is ignored, and a run that was dispatched at the end of its window survives a failover."""
+    if not _is_timed_by_fire(execution):
         return False
-    if execution.waited_for not in ("", Reason.NO_TARGET):
-        return False
-    dispatched_at = execution.not_before or execution.decided
-    window = job.wait_for_target or catchup_window(job, scheduler.schedule(job), execution.fire)
-    return now - dispatched_at > max(window, ON_TIME_TOLERANCE_NS)
+    window = max(catchup_window(job, scheduler.schedule(job), execution.fire), ON_TIME_TOLERANCE_NS)
+    resendable = job.wait_for_target or min(window, MIN_DEFAULT_WINDOW_NS)
+    is_in_window = not job.wait_for_target and now <= execution.due + window
+    return not is_in_window and now > (execution.not_before or execution.decided) + resendable
 
 
 def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:

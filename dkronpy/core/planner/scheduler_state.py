@@ -28,6 +28,7 @@ from dkronpy.core.planner.placement.nodes import PlannerNodes
 from dkronpy.core.planner.placement.roster import NodeRoster
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.definitions import JobDefinitions
+from dkronpy.core.planner.state.holds import HoldTimers
 from dkronpy.core.planner.state.host_reports import HostReportTable
 from dkronpy.core.planner.state.kills import KillTable
 from dkronpy.core.planner.state.purges import PurgeTable
@@ -84,6 +85,7 @@ class SchedulerState(JobDefinitions):
         self.nodes = PlannerNodes(NodeLimitsRegistry(snapshot.node_limits, now), NodeRoster(snapshot.roster))
         self.queue = RunQueue(snapshot.group_limits)
         self.runs = RunTable(self.queue)
+        self.holds = HoldTimers()
         self.fair_queue = FairQueue()
         self.load = Load(self.inbox, self.runs.execution)
         self.admission = AdmissionControl(self.load, self.runs.destinations, self.runs.waiting_dependents)
@@ -208,7 +210,7 @@ class SchedulerState(JobDefinitions):
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
         times = [self.fair_queue.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
-        times += map(self.next_edit_time, self.upcoming_edits)
+        times += (self.holds.next_time, *map(self.next_edit_time, self.upcoming_edits))
         timers = (self.runs.retries, self.reports.checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
@@ -230,6 +232,14 @@ class SchedulerState(JobDefinitions):
             # A retry waits for its node as long as a running execution does.
             if execution.attempt == 1 and execution.node in changed and execution.is_unsent:
                 self.inbox.resend[execution.key] = None
+
+    def check_holds(self) -> None:
+        """Have the gate asked again about what it holds back, if its answer may have changed."""
+        for key in self.holds.take_due(self.now, (self.pause, self.exclusions)):
+            if key.attempt:
+                self.enqueue(Ticket.for_retry(key))
+            else:
+                self.queue.check_again(key.job)
 
     # ---- Runs.
 

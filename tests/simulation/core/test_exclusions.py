@@ -70,12 +70,11 @@ def test_every_fire_follows_the_calendar_of_its_time(changes, outage, policy, se
         count = 0
         while time is not None and time <= last:
             assert time not in decided or execution.attempt > 1
-            decided[time] = execution.reason == Reason.EXCLUDED
+            decided[time] = (execution.state, execution.reason) == (ExecutionState.SKIPPED, Reason.EXCLUDED)
             count += 1
             time = next_fire(JOB, schedule, time)
         assert count == execution.count
         if execution.reason == Reason.EXCLUDED:
-            assert execution.state is ExecutionState.SKIPPED
             assert execution.obstacle in (Obstacle(calendar="c"), Obstacle(blackout=True))
         if execution.state.may_have_run:
             assert execution.env == ({"X": "1"} if execution.fire % (2 * SECOND) == 0 else {})

@@ -201,6 +201,7 @@ def test_each_expected_node_has_an_outcome_while_nodes_restart_around_fires(seed
             world.restart_servers()
     for name in list(world.away):
         world.come(name)
+    run(world, 3)  # `quiet` disables the jobs, and then no node catches up.
     fires = range(began - began % (20 * SECOND) + 20 * SECOND, world.now, 20 * SECOND)
     quiet(world)
     world.advance(10 * SECOND)

@@ -54,7 +54,9 @@ class Watched(World):
         places = Counter(e.concurrency_group for e in flying if e.concurrency_group)
         for group, count in places.items():
             assert count <= self.store.limits.get(group, 1), f"{group} has {count} runs"
-        for name, count in waiting(self).items():
+        queued = (record.executions[0] for record in self.store.runs.values() if record.executions[0].is_waiting)
+        # Runs that catch up have a deadline instead of a limit.
+        for name, count in Counter(each.job for each in queued if not each.not_before).items():
             job = self.store.jobs.get(name)
             # Policies that keep only the newest end the one before in the step that follows.
             most = {Concurrency.FORBID: 1, Concurrency.QUEUE_ONE: 1}

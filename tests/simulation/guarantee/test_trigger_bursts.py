@@ -10,7 +10,7 @@ from dkronpy.cluster.metrics.gauges import LeaderView
 from dkronpy.core.model.job import Catchup, Job
 from dkronpy.core.model.runs.execution import ExecutionKey, Reason
 from dkronpy.core.planner.admission import control, load
-from dkronpy.core.planner.starting import decisions, triggers
+from dkronpy.core.planner.starting import concurrency, triggers
 from dkronpy.core.values.units import DAY, SECOND
 from dkronpy.features.alerts.watchdog.cluster_faults import behind_faults
 from tests.conftest import seeds
@@ -33,8 +33,8 @@ REMIND = Job("remind", 0, schedule="@manually", catchup=Catchup(10 * SECOND), ta
 def small_bursts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(triggers, "MAX_TICKETS_PER_BATCH", 150)
     monkeypatch.setattr(triggers, "MAX_FIRES_AWAITING_NODE", 10)
-    monkeypatch.setattr(decisions, "MAX_FIRES_AWAITING_NODE", 10)
-    monkeypatch.setattr(decisions, "MAX_QUEUED_TRIGGERS", 10)
+    monkeypatch.setattr(concurrency, "MAX_FIRES_AWAITING_NODE", 10)
+    monkeypatch.setattr(concurrency, "MAX_QUEUED_TRIGGERS", 10)
 
 
 def with_burst(job: Job = REMIND, count: int = 300) -> SlowWorld:

@@ -118,11 +118,11 @@ CHANGES: dict[str, tuple[DecisionTopic, tuple[object, str, Any]]] = {
     ),
     "a longer queue": (
         DecisionTopic.OUTCOME,
-        with_job(decisions, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit + 1)),
+        with_job(decisions, "find_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit + 1)),
     ),
     "a shorter queue": (
         DecisionTopic.OUTCOME,
-        with_job(decisions, "_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit - 1)),
+        with_job(decisions, "find_queue_refusal", 1, lambda job: replace(job, queue_limit=job.queue_limit - 1)),
     ),
     "one more place": (DecisionTopic.OUTCOME, places(1)),
     "one place less": (DecisionTopic.QUEUE, places(-1)),

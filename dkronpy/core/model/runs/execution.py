@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.options.checks import CheckStatus
-from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
+from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs
 
 DEFAULT_EPHEMERAL_RETENTION_NS: Final = 10 * MINUTE
 """How long the executions of an ephemeral job can be read after the job has deleted itself."""
@@ -87,6 +87,8 @@ class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the rerun was requested that this step is or follows, or 0."""
     side_runs: tuple[ParentRun, ...] = ()
     """In a rerun, the runs of the branches that are not repeated, for later steps that have several parents."""
+    lateness: DurationNs = 0
+    """The `lateness` of the chain's first step."""
 
 
 NO_CHAIN: Final = ChainContext()
@@ -227,13 +229,20 @@ class Reason(StrEnum):
     NO_ANSWER = "no_answer"
     """Nobody has approved or rejected the run in time."""
     JOB_CHANGED = "job_changed"
-    """The run's approval no longer holds, because the job was edited or restored before the execution started."""
+    """The job was edited or restored before the execution started. So the run's approval no longer holds, or this node
+    would have done other work than the run's other nodes."""
+    CATCHING_UP = "catching_up"
+    """Late runs of the job go first. Only waiting runs have this reason."""
+    UNKNOWN_OUTCOME = "unknown_outcome"
+    """The execution was due before a backup was restored, and may have run since that backup. It is not repeated."""
 
 
 _MISSED_REASONS = frozenset(
     {Reason.NO_TARGET, Reason.TOO_MANY_TARGETS, Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED, Reason.NO_REPORT}
     | {Reason.MISSING_DATA, Reason.NO_ANSWER, Reason.JOB_CHANGED}
 )
+CATCH_UP_REASONS: Final = frozenset({Reason.NO_TARGET, Reason.PAUSED, Reason.EXCLUDED, Reason.CATCHING_UP})
+"""A run that has waited for one of these reasons is late, like one after an outage."""
 
 
 class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -393,6 +402,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     declined: tuple[Declined, ...] = ()
     """The nodes that had this attempt before `node` and could not start it, in that order."""
     approval: RunApproval | None = None
+    work: int = 0
+    """In the first attempts of a run on several nodes, a checksum of the executor and options that it began with."""
 
     @property
     def key(self) -> ExecutionKey:
@@ -423,6 +434,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             obstacle=None,
             output_marks=b"",
             declined=(),
+            work=0,
         )
 
     @property
@@ -439,7 +451,9 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             return ChainContext(self.fire, past_time=self.fire, backfill=self.job)
         parents = () if self.origin is None else self.origin.parents  # Releases up to 0.3.0 only store these.
         by_hand = self.trigger in USER_TRIGGERS
-        return ChainContext(self.fire, {parent.job: parent.run_id for parent in parents}, by_hand=by_hand)
+        return ChainContext(
+            self.fire, {parent.job: parent.run_id for parent in parents}, by_hand=by_hand, lateness=self.lateness
+        )
 
     @property
     def scheduled_time(self) -> TimeNs:
@@ -474,6 +488,15 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.fire if self.approval is None else max(self.fire, self.approval.at)
 
     @property
+    def lateness(self) -> DurationNs:
+        """How late the fire was that this run or its chain catches up, or 0. Waiting for earlier runs doesn't count."""
+        if self.trigger is not Trigger.SCHEDULE:
+            return self.origin.chain.lateness if self.origin is not None and self.origin.chain is not None else 0
+        if self.decided - self.fire < SECOND and self.waited_for not in CATCH_UP_REASONS:
+            return 0
+        return 0 if self.attempt > 1 else (self.not_before if self.waited_for else self.decided) - self.fire
+
+    @property
     def start_delay(self) -> DurationNs | None:
         """The delay of a scheduled run. None for runs that something else has triggered."""
         return self.delay if self.trigger is Trigger.SCHEDULE else None
@@ -500,7 +523,9 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def counts_as_missed(self) -> bool:
         """Whether the job should have run but did not: no suitable node was available, or it was too late."""
-        return not self.state.may_have_run and self.reason in _MISSED_REASONS
+        if self.state is ExecutionState.MISSED:
+            return self.reason != Reason.SUPERSEDED
+        return self.state is ExecutionState.SKIPPED and self.reason in _MISSED_REASONS
 
     @property
     def should_have_run(self) -> bool:
@@ -511,6 +536,16 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def is_waiting(self) -> bool:
         """Whether this is the placeholder of a run that waits for its turn or for a node, and has no node yet."""
         return self.state is ExecutionState.QUEUED and not self.attempt
+
+    @property
+    def is_held(self) -> bool:
+        """Whether this is the placeholder of a run that a pause or an exclusion has held back, within its window."""
+        return self.reason in (Reason.PAUSED, Reason.EXCLUDED) and self.not_before > 0 and self.is_waiting
+
+    @property
+    def takes_turn(self) -> bool:
+        """Whether this is the placeholder of a run that was held back, or waits for late runs."""
+        return self.reason == Reason.CATCHING_UP or self.is_held
 
     @property
     def has_output_size(self) -> bool:

@@ -37,12 +37,19 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.REJECTED: "it was rejected",
     Reason.NO_ANSWER: "nobody approved or rejected it in time",
     Reason.JOB_CHANGED: "the job was edited or restored from a backup, and this run has no approval for that",
+    Reason.CATCHING_UP: "late runs of the job go first",
+    Reason.UNKNOWN_OUTCOME: "a backup was restored, and it may have run since that backup",
 }
 _WAITING_TEXTS: Final[dict[str, str]] = {
     **_REASON_TEXTS,
     Reason.OVERLAP: "{earlier} is still running",
     Reason.NO_TARGET: f"{NO_NODE_TEXT} has the job's tags",
     Reason.NO_REPORT: "no host has reported a run yet",
+    Reason.PAUSED: "all scheduling is paused",
+}
+_EXCLUSION_TEXTS: Final = {
+    ExecutionState.SKIPPED: "excludes that time",
+    ExecutionState.MISSED: "held it back for too long",
 }
 _BOTTLENECK_TEXTS: Final = {
     "nodes": "its nodes could not start or finish runs fast enough",
@@ -71,6 +78,7 @@ _ADVICE: Final[dict[str, str]] = {
     Reason.NO_REPORT: "Check that its host is up, and that its crontab still has the job.",
     Reason.OUTSIDE_WINDOW: f"{_DEFAULT_ADVICE} A longer catchup window lets such runs start late.",
     Reason.NOT_WANTED: f"{_DEFAULT_ADVICE} With another catchup policy, such runs start late.",
+    Reason.UNKNOWN_OUTCOME: "Check whether its work was done. If not, run it again for that time.",
     Reason.SHADOW: "",
     Reason.MISSING_DATA: "",
     Reason.REJECTED: "",
@@ -118,7 +126,9 @@ def explain_reason(execution: Execution, name_run: Callable[[int], str] | None =
     if obstacle.behind and reason in _BEHIND_TEXTS:
         return f"{describe_obstacle(obstacle)}, and {_BEHIND_TEXTS[reason]}"
     if obstacle.calendar or obstacle.blackout:
-        return f"{describe_exclusion(obstacle.calendar)} excludes that time"
+        return f"{describe_exclusion(obstacle.calendar)} {_EXCLUSION_TEXTS.get(execution.state, 'holds it back')}"
+    if error and reason == Reason.JOB_CHANGED:
+        return error
     if obstacle.full_groups and reason == Reason.GROUP_FULL:
         return f"all places in {', '.join(obstacle.full_groups)} are taken"
     if obstacle.ahead and name_run:

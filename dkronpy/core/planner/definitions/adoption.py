@@ -105,6 +105,7 @@ def _adopt(scheduler: SchedulerState, batch: Batch, name: str, edits: Sequence[E
     backlog = scheduler.backlogs[name]
     state = scheduler.state(name)
     scheduler.queue.check_again(name)
+    scheduler.holds.expire_job(name)
     for line in scheduler.triggers.lines.get(name, {}).values():
         scheduler.enqueue(line.ticket)
     if not edits:

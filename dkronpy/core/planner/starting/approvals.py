@@ -11,7 +11,7 @@ from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results.endings import replace_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.decisions import find_blocker
+from dkronpy.core.planner.starting.concurrency import find_blocker
 from dkronpy.core.planner.starting.queued import skip_queued_run
 from dkronpy.core.values.units import TimeNs
 

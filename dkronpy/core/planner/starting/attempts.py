@@ -12,19 +12,20 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.admission.fair_queue import Ticket
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, unsent_deadline
+from dkronpy.core.planner.missing_nodes import Blocker, unsent_deadline
 from dkronpy.core.planner.reassign import reassign, reassign_retry
 from dkronpy.core.planner.results import endings
 from dkronpy.core.planner.results.dependents import remove_from_store
 from dkronpy.core.planner.results.executions import mark_lost
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.decisions import dispatch_execution, find_edit_blocker
-from dkronpy.core.planner.starting.queued import is_stopped_by_disabling
+from dkronpy.core.planner.starting.concurrency import next_queued_run
+from dkronpy.core.planner.starting.decisions import dispatch_execution
+from dkronpy.core.planner.starting.gate import Refusal, ask_gate, find_reopening
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires
 from dkronpy.core.values.units import MINUTE, TimeNs
 
 ABSENCE_CHECK_INTERVAL_NS: Final = MINUTE
-"""How often an execution that waits for its node checks whether it is in the way of other runs."""
+"""How often an execution that waits for its node or at the gate checks whether it is in the way of other runs."""
 
 
 def enqueue_due_retries(scheduler: SchedulerState, now: TimeNs) -> None:
@@ -51,9 +52,9 @@ def _send_retry(scheduler: SchedulerState, batch: Batch, retry: Execution, now: 
     if job is None:
         result = replace(retry, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
         endings.end_execution(scheduler, batch, result, now)
-    elif not _end_if_undispatchable(scheduler, batch, job, retry, now):
+    elif _pass_gate(scheduler, batch, job, retry, now):
         spool = scheduler.nodes.spools.get(retry.node, "")
-        sent = replace(retry, state=ExecutionState.DISPATCHED, epoch=scheduler.epoch, spool=spool)
+        sent = replace(_as_sent(retry, spool), epoch=scheduler.epoch)
         endings.replace_execution(scheduler, batch, sent)
         if not reassign_retry(scheduler, batch, job, sent):
             dispatch_execution(scheduler, batch, job, sent)
@@ -87,7 +88,7 @@ def _resend(scheduler: SchedulerState, batch: Batch, execution: Execution, now: 
     if job is None:
         _withdraw_for_deleted_job(scheduler, batch, execution, now)
         return
-    if _end_if_undispatchable(scheduler, batch, job, execution, now):
+    if not _pass_gate(scheduler, batch, job, execution, now):
         return
     if endings.withdraw_if_refused(scheduler, batch, job, execution, now):
         return
@@ -95,7 +96,7 @@ def _resend(scheduler: SchedulerState, batch: Batch, execution: Execution, now: 
     if fault and reassign(scheduler, batch, execution, fault):
         return
     if not execution.spool:
-        execution = replace(execution, spool=spool)
+        execution = _as_sent(execution, spool)
         endings.replace_execution(scheduler, batch, execution)
     dispatch_execution(scheduler, batch, job, execution)
 
@@ -116,8 +117,11 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
         return True
     if node in matches.awaited:
         until = unsent_deadline(scheduler, job, unsent)
-        is_wanted = not is_stopped_by_disabling(scheduler, job, unsent)
-        if now < until and is_wanted and not _is_in_the_way(scheduler, job, unsent, now):
+        refusal = ask_gate(scheduler, job, unsent)
+        if refusal is not None and refusal.state.is_final and now < until:
+            endings.end_execution(scheduler, batch, refusal.apply_to(unsent, now), now)
+            return True
+        if now < until and not _is_in_the_way(scheduler, job, unsent, now):
             heapq.heappush(scheduler.runs.retries, (min(until, now + ABSENCE_CHECK_INTERVAL_NS), unsent.key))
             return True
     elif len(scheduler.runs[unsent.job, unsent.run_id].executions) > 1:  # It was drained, removed or given other tags.
@@ -130,12 +134,12 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
 
 
 def _is_in_the_way(scheduler: SchedulerState, job: Job, unsent: Execution, now: TimeNs) -> bool:
-    """Return whether an execution has waited for its node long enough for a restart, and now holds up other runs, or
+    """Return whether an execution has waited long enough for its node to restart, and now holds up other runs, or
     the alert about its own run's failure on another node."""
     if now - (unsent.not_before or unsent.decided) < ABSENCE_CHECK_INTERVAL_NS:
         return False
     return (
-        (not job.may_overlap and job.name in scheduler.queue.by_job)
+        (not job.may_overlap and next_queued_run(scheduler, job) is not None)
         or (bool(job.concurrency_groups) and scheduler.queue.has_waiters(job.concurrency_groups, scheduler.jobs))
         or not scheduler.admission.has_share(job, importance=0)
         or any(map(_has_failed, scheduler.runs[unsent.job, unsent.run_id].last_attempts()))
@@ -167,25 +171,36 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, batch: Batch, execution
         )
 
 
-def _end_if_undispatchable(
-    scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, now: TimeNs
-) -> bool:
-    """End the execution if it may no longer be dispatched, and return whether it was ended."""
-    has_begun = execution.attempt > 1 or len(scheduler.runs[execution.job, execution.run_id].executions) > 1
+def _pass_gate(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, now: TimeNs) -> bool:
+    """Return whether the execution may be dispatched now. Otherwise, end it or hold it back."""
     if execution.key in scheduler.kills:
         result = killed_before_start(execution, now)
-    elif not has_begun and is_stopped_by_disabling(scheduler, job, execution):
-        result = Blocker(Reason.DISABLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
-    elif blocker := find_edit_blocker(scheduler, job, execution):
-        result = blocker.apply_to(execution, ExecutionState.SKIPPED, finished=now)
-    elif scheduler.is_from_trial_restore(execution.fire):
-        result = Blocker(Reason.PAUSED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
-    elif is_dispatch_expired(scheduler, job, execution, now):
-        result = Blocker(Reason.OUTSIDE_WINDOW).apply_to(execution, ExecutionState.MISSED, finished=now)
+    elif (refusal := ask_gate(scheduler, job, execution)) is None:
+        return True
+    elif refusal.state.is_final:
+        result = refusal.apply_to(execution, now)
+    elif refusal.blocker.reason is Reason.EXCLUDED and _is_in_the_way(scheduler, job, execution, now):
+        result = refusal.blocker.apply_to(execution, ExecutionState.MISSED, finished=now)
     else:
+        _hold(scheduler, batch, job, execution, refusal)
         return False
     endings.end_execution(scheduler, batch, result, now)
-    return True
+    return False
+
+
+def _hold(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, refusal: Refusal) -> None:
+    """Keep the execution unsent, with the reason, until the gate may have another answer."""
+    held = refusal.blocker.apply_to(replace(execution, spool=""), execution.state, not_before=execution.not_before)
+    if held != execution:
+        endings.replace_execution(scheduler, batch, held)
+    times = refusal.deadline, find_reopening(scheduler, job), scheduler.now + ABSENCE_CHECK_INTERVAL_NS
+    scheduler.holds.set(execution.key, min(filter(None, times)))
+
+
+def _as_sent(execution: Execution, spool: str) -> Execution:
+    if execution.reason:  # It was held back.
+        execution = replace(execution, reason="", error="", obstacle=None)
+    return replace(execution, state=ExecutionState.DISPATCHED, spool=spool)
 
 
 def killed_before_start(execution: Execution, now: TimeNs) -> Execution:

@@ -13,10 +13,12 @@ from dkronpy.core.model.runs.execution import Execution, Reason, Trigger, Trigge
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.batch import Batch, Cost, Decision
 from dkronpy.core.planner.chains.graph import find_steps
-from dkronpy.core.planner.missing_nodes import find_nodes, next_queued_run
+from dkronpy.core.planner.missing_nodes import find_nodes
 from dkronpy.core.planner.results.dependents import runs_under_way
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.decisions import apply_decision, find_blocker
+from dkronpy.core.planner.starting.concurrency import find_blocker, next_queued_run
+from dkronpy.core.planner.starting.decisions import apply_decision
+from dkronpy.core.planner.starting.gate import is_outcome_unknown
 from dkronpy.core.planner.timing.fires import schedule_env
 from dkronpy.core.values.units import TimeNs
 
@@ -33,7 +35,7 @@ def check_backfills(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> Non
         if (job := _job_to_backfill(scheduler, name)) is None or not batch.has_room(Cost.REQUEST):
             continue
         progress = old_progress = backfill_progress(backfill, scheduler.state(name))
-        if job.shadow:
+        if job.shadow or is_outcome_unknown(scheduler, job, backfill.since):
             progress = replace(progress, stopped=True)
         is_exhausted = backfill.cancelled or progress.stopped or progress.started >= len(backfill.fires)
         if is_exhausted and not _count_in_flight(scheduler, name):

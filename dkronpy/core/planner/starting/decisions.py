@@ -3,16 +3,13 @@
 All changes go into a batch, which the leader commits before it contacts any node."""
 
 from collections.abc import Collection, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import (
-    AUTOMATIC_TRIGGERS,
-    FIRE_TRIGGERS,
     USER_TRIGGERS,
     Execution,
     ExecutionState,
@@ -22,7 +19,6 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.model.runs.files import list_parent_archives
-from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.batch import Batch, Decision, PendingDispatch
@@ -34,20 +30,15 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import (
     build_chain_env,
     build_parents_file,
-    describe_missing_data,
     without_private_data,
 )
+from dkronpy.core.planner.starting.concurrency import find_blocker, find_queue_refusal, find_turn_deadline
+from dkronpy.core.planner.starting.gate import Refusal, ask_gate, is_outcome_unknown
 from dkronpy.core.planner.starting.local_dates import build_date_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
-from dkronpy.core.planner.timing.follow_ups import find_work
+from dkronpy.core.planner.timing.follow_ups import digest_work, find_work
 from dkronpy.core.values.units import TimeNs
-
-MAX_QUEUED_TRIGGERS: Final = 100
-"""How many triggered runs can wait for a concurrency group, even if the job's `queue_limit` is lower."""
-ALREADY_SUCCEEDED: Final = Blocker(Reason.CANCELLED, "the job is ephemeral, and has already succeeded")
-
-_REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 
 def run_id_for(scheduler: SchedulerState, decision: Decision) -> int:
@@ -82,20 +73,24 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
         if decision.trigger is not Trigger.SCHEDULE or not is_reported(scheduler, job.name, decision.fire):
             outcome = decide_external_fire(template, decision, now)
             if outcome.state.is_final:
-                _record_without_running(scheduler, batch, outcome)
+                record_without_running(scheduler, batch, outcome)
             else:
                 add_run(scheduler, batch, [outcome])
-    elif decision.trigger is Trigger.PARENT and has_already_succeeded(scheduler, template):
-        _skip(scheduler, batch, template, ALREADY_SUCCEEDED)
+    elif decision.reason in TOO_LATE_REASONS and is_outcome_unknown(scheduler, job, decision.fire):
+        _skip(scheduler, batch, template, Blocker(Reason.UNKNOWN_OUTCOME))
     elif decision.reason is not None:
         _skip(scheduler, batch, template, Blocker(decision.reason, decision.obstacle))
+    elif (refusal := ask_gate(scheduler, job, template)) is not None and refusal.state.is_final:
+        record_without_running(scheduler, batch, refusal.apply_to(template, now))
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
         detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
         _skip(scheduler, batch, template, Blocker(Reason.OVERLAP, detail))
     elif job.approval is not None:
         _ask_for_approval(scheduler, batch, job, template, now + job.approval.timeout)
     elif job.handover is not None and job.handover.elsewhere:
-        _start_during_cutover(scheduler, batch, job, template, job.handover.elsewhere)
+        _start_during_cutover(scheduler, batch, job, template, job.handover.elsewhere, refusal)
+    elif refusal is not None:
+        _hold(scheduler, batch, template, refusal)
     else:
         _start_or_queue(scheduler, batch, job, template, now)
 
@@ -111,20 +106,14 @@ def _ask_for_approval(scheduler: SchedulerState, batch: Batch, job: Job, templat
     scheduler.observer.on_awaiting_approval(run)
 
 
-def find_edit_blocker(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
-    """Return why an execution that has waited must not start with the job's present definition, if anything."""
-    is_approved = run.approval is not None and run.approval.at and run.approval.revision == job.since
-    if (job.approval or run.approval) and not is_approved:
-        return Blocker(Reason.JOB_CHANGED)
-    if run.origin is not None and run.origin.parents and (missing := describe_missing_data(run, job, scheduler.env)):
-        return Blocker(Reason.MISSING_DATA, Obstacle(missing_data=missing))
-    return None
-
-
-def has_already_succeeded(scheduler: SchedulerState, run: Execution) -> bool:
-    """Return whether the run's job is ephemeral and finished, and nobody has asked for the run or its chain."""
-    is_finished = run.trigger in AUTOMATIC_TRIGGERS and scheduler.is_finished_ephemeral(run.job)
-    return is_finished and not (run.is_for_past or run.chain.by_hand)
+def _hold(scheduler: SchedulerState, batch: Batch, template: Execution, refusal: Refusal) -> None:
+    """Queue a run that the gate holds back, whatever the job's `concurrency` is."""
+    queued = len(scheduler.queue.by_job.get(template.job, ()))
+    if queued >= MAX_FIRES_AWAITING_NODE and not template.is_for_past:
+        refusal = Refusal(ExecutionState.MISSED, refusal.blocker)
+        record_without_running(scheduler, batch, refusal.apply_to(template, scheduler.now))
+    else:
+        add_run(scheduler, batch, [refusal.apply_to(template, scheduler.now)])
 
 
 def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, now: TimeNs) -> None:
@@ -133,12 +122,12 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
     blocker = find_blocker(scheduler, job, new=trigger is not Trigger.BACKFILL)
     refusal = None
-    if template.is_for_past:  # No later run makes up for this one, so it waits whatever the job's policy is.
-        if trigger is Trigger.PARENT and scheduler.is_paused:
-            blocker = blocker or Blocker(Reason.PAUSED)
-    elif blocker is not None:
-        refusal = _queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)
-    if refusal is not None:
+    if blocker is not None and not template.is_for_past:  # No later run makes up for one of those, so they all wait.
+        refusal = find_queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)
+    turn_deadline = 0
+    if refusal is not None and refusal.reason is Reason.OVERLAP:
+        turn_deadline = find_turn_deadline(scheduler, job, template)
+    if refusal is not None and turn_deadline <= now:
         _skip(scheduler, batch, template, refusal)
     elif missing is not None and no_node and (blocker is None or blocker.reason is Reason.NO_TARGET):
         since = template.fire if trigger is Trigger.SCHEDULE else now
@@ -146,7 +135,10 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
         if until > now:
             add_run(scheduler, batch, [missing_nodes.waiting_placeholder(template, missing, until)])
         else:
-            _record_without_running(scheduler, batch, give_up_waiting(template, job, missing, now))
+            record_without_running(scheduler, batch, give_up_waiting(template, job, missing, now))
+    elif refusal is not None:
+        waiting = Blocker(Reason.CATCHING_UP).apply_to(template, ExecutionState.QUEUED, not_before=turn_deadline)
+        add_run(scheduler, batch, [waiting])
     elif blocker is not None:
         if blocker.reason is Reason.NO_TARGET:  # The node is back. Passing this on would lift `queue_limit` for good.
             blocker = find_blocker(scheduler, job, new=False) or blocker
@@ -162,13 +154,21 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
 
 
 def _start_during_cutover(
-    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, foreign_nodes: Collection[str]
+    scheduler: SchedulerState,
+    batch: Batch,
+    job: Job,
+    template: Execution,
+    foreign_nodes: Collection[str],
+    held: Refusal | None,
 ) -> None:
     """Start a fire on all nodes except the `foreign_nodes`, where another scheduler still runs the job. The fire is
     never queued, because a queued run would later start on all nodes."""
     nodes, missing = find_nodes(scheduler, job, template)
-    if missing is not None:
-        _record_without_running(scheduler, batch, give_up_waiting(template, job, missing, template.decided))
+    if held is not None:
+        missed = held.blocker.apply_to(template, ExecutionState.MISSED, finished=template.decided)
+        record_without_running(scheduler, batch, missed)
+    elif missing is not None:
+        record_without_running(scheduler, batch, give_up_waiting(template, job, missing, template.decided))
     elif own_nodes := [node for node in nodes if node not in foreign_nodes]:
         launch_run(scheduler, batch, job, template, own_nodes)
     else:
@@ -190,75 +190,12 @@ def _shadow_blocker(scheduler: SchedulerState, job: Job, template: Execution, re
     return Blocker(Reason.SHADOW, Obstacle(nodes=tuple(nodes)))
 
 
-def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker | None:
-    """Return what keeps a run of the job from starting now, apart from missing nodes. The run is either the oldest in
-    the queue, or `new`, and then must not overtake queued ones."""
-    queue = scheduler.queue
-    if new and job.name in queue.by_job and (first := missing_nodes.next_queued_run(scheduler, job)):
-        # A newer release may have queued it for a reason that this one doesn't know.
-        reason = _REASONS_BY_VALUE.get(first.reason, Reason.GROUP_FULL)
-        return Blocker(reason, Obstacle(ahead=first.run_id))
-    if job.concurrency is not Concurrency.ALLOW and (groups := scheduler.runs.in_flight.get(job.name)):
-        return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
-    for trial in scheduler.runs.trials:
-        if job.concurrency is not Concurrency.ALLOW and is_trial_of(trial, job.name):
-            return Blocker(Reason.OVERLAP, "a trial run of the job is in progress")
-    names = job.concurrency_groups
-    if names and (queue.find_free_group(names) is None or (new and queue.has_waiters(names, scheduler.jobs))):
-        return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))
-    return None
-
-
-def _queue_refusal(
-    scheduler: SchedulerState, job: Job, blocker: Blocker, trigger: Trigger, *, no_node: bool
-) -> Blocker | None:
-    """Return why the job's concurrency policy doesn't let a blocked run wait in the queue, or None if it may. With
-    `no_node`, the catch-up policy decides which fires wait."""
-    queued = len(scheduler.queue.by_job.get(job.name, ())) - scheduler.queue.count_for_past(job.name)
-    awaits_node = no_node and trigger is Trigger.SCHEDULE and blocker.reason is Reason.NO_TARGET
-    if awaits_node and job.catchup.policy is CatchupPolicy.LATEST:
-        return None  # This fire replaces the one that waits.
-    overlap = Blocker(Reason.OVERLAP, blocker.detail)
-    # The limit is higher while a node is away, because the job may have to catch up when the node returns.
-    waits_for_node = no_node or blocker.reason is Reason.NO_TARGET
-    max_queued = max(job.queue_limit, MAX_FIRES_AWAITING_NODE) if waits_for_node else job.queue_limit
-    if job.concurrency is Concurrency.ALLOW and queued >= max_queued:
-        # Fires and users' triggers are counted separately, so that neither can keep the other out of the queue.
-        fires = sum(run.trigger in FIRE_TRIGGERS for run in scheduler.runs.queued(job.name))
-        if trigger in FIRE_TRIGGERS:
-            queued = fires
-        else:
-            queued -= fires
-            max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
-    match job.concurrency:
-        case Concurrency.FORBID if (
-            not queued and trigger in AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job)
-        ):
-            return None  # A backfill or a rerun must not cause a current run to be skipped.
-        case Concurrency.FORBID if queued or job.name in scheduler.runs.in_flight:
-            return overlap
-        case Concurrency.QUEUE_ONE if queued:
-            return overlap
-        case Concurrency.QUEUE_NEWEST if queued and trigger in FIRE_TRIGGERS:
-            return overlap
-        case Concurrency.QUEUE_NEWEST | Concurrency.CANCEL_OTHER | Concurrency.REPLACE:
-            return None
-        case _ if queued >= max_queued and not awaits_node:
-            return Blocker(Reason.QUEUE_FULL, f"{queued} of {max_queued} runs wait")
-        case _:
-            return None
-
-
-def _has_current_run(scheduler: SchedulerState, job: Job) -> bool:
-    """Return whether the job has a run in flight that belongs to no backfill and no rerun."""
-    return not all(execution.is_for_past for execution in scheduler.runs.executions_in_flight(job.name))
-
-
 def launch_run(
     scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, nodes: list[str], absent: Sequence[str] = ()
 ) -> None:
     """Dispatch a run to the nodes. The executions of the `absent` ones stay unsent."""
     concurrency_group = scheduler.queue.find_free_group(job.concurrency_groups) or ""
+    work = digest_work(job, scheduler.state(job.name), template) if len(nodes) + len(absent) > 1 else 0
     executions = [
         replace(
             template,
@@ -273,6 +210,7 @@ def launch_run(
             epoch=scheduler.epoch,
             spool="" if node in absent else scheduler.nodes.spools.get(node, ""),
             concurrency_group=concurrency_group,
+            work=work,
         )
         for node in (*nodes, *absent)
     ]
@@ -285,22 +223,29 @@ def launch_run(
 
 
 def _skip(scheduler: SchedulerState, batch: Batch, template: Execution, blocker: Blocker) -> None:
-    state = ExecutionState.MISSED if blocker.reason in TOO_LATE_REASONS else ExecutionState.SKIPPED
-    _record_without_running(scheduler, batch, blocker.apply_to(template, state, finished=template.decided))
+    is_missed = blocker.reason in TOO_LATE_REASONS or blocker.reason is Reason.UNKNOWN_OUTCOME
+    state = ExecutionState.MISSED if is_missed else ExecutionState.SKIPPED
+    record_without_running(scheduler, batch, blocker.apply_to(template, state, finished=template.decided))
 
 
-def _record_without_running(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:
+def record_without_running(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:
+    """Record a run that is skipped or missed before it has a node, whether it is new or has been queued."""
     if result.origin is None:  # A rerun needs the variables of a trigger, but can look up those of a fire.
         result = replace(result, env={})
+    if was_queued := (result.job, result.run_id) in scheduler.runs:
+        scheduler.runs.dequeue(result)
     add_run(scheduler, batch, [result])
     batch.decided.append(result)
     batch.results.append((result, None))
     if result.counts_as_missed:
         count_missed(scheduler, batch, result)
-    elif (result.trigger not in USER_TRIGGERS or result.is_planned) and (job := scheduler.current(result.job)):
+        return
+    job = scheduler.job_of(result) if was_queued else scheduler.current(result.job)
+    if job is not None and (result.trigger not in USER_TRIGGERS or result.is_planned):
         before = scheduler.state(job.name)
-        state = scheduler.observer.on_skipped(before, job, result)
-        if state is not before:
+        is_superseded = was_queued and result.reason == Reason.SUPERSEDED
+        observe = scheduler.observer.on_superseded if is_superseded else scheduler.observer.on_skipped
+        if (state := observe(before, job, result)) is not before:
             batch.set_state(scheduler.states, job.name, state)
 
 

@@ -7,9 +7,8 @@ from collections.abc import Sequence
 
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.core.model.runs.execution import (
-    AUTOMATIC_TRIGGERS,
-    USER_TRIGGERS,
     Execution,
+    ExecutionKey,
     ExecutionState,
     Obstacle,
     Reason,
@@ -21,16 +20,12 @@ from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
-from dkronpy.core.planner.results.endings import count_missed, replace_execution
+from dkronpy.core.planner.results.endings import replace_execution
 from dkronpy.core.planner.results.external_runs import mark_unreported
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.decisions import (
-    ALREADY_SUCCEEDED,
-    find_blocker,
-    find_edit_blocker,
-    has_already_succeeded,
-    launch_run,
-)
+from dkronpy.core.planner.starting.concurrency import find_blocker, next_queued_run
+from dkronpy.core.planner.starting.decisions import launch_run, record_without_running
+from dkronpy.core.planner.starting.gate import Refusal, Start, ask_gate, find_reopening
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.values.units import TimeNs
 
@@ -38,6 +33,8 @@ FORCE_KILL_BY_POLICY = {Concurrency.CANCEL_OTHER: False, Concurrency.REPLACE: Tr
 """The policies by which a new run kills the runs in flight. True means without a grace period."""
 NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
+_SKIPPING_POLICIES = {Concurrency.FORBID, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST}
+"""Policies by which several runs only wait while the job catches up."""
 _BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
 
 
@@ -100,18 +97,13 @@ def _line_up(scheduler: SchedulerState, job: Job, now: TimeNs) -> None:
         scheduler.queue.set_aside(job.name)
 
 
-def is_stopped_by_disabling(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
-    """Return whether a run may not begin because its job is disabled. Runs that somebody has asked for still may."""
-    is_disabled = job.disabled and job.name not in scheduler.suspended_jobs
-    return is_disabled and run.trigger in AUTOMATIC_TRIGGERS and not job.is_external
-
-
 def _skip_runs_of_disabled_jobs(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
-    disabled = [job for job in map(scheduler.jobs.get, scheduler.queue.to_check) if job is not None and job.disabled]
-    for job in disabled:
-        for run in scheduler.runs.queued(job.name):
-            if batch.has_room(Cost.RUN) and is_stopped_by_disabling(scheduler, job, run):
-                skip_queued_run(scheduler, batch, run, Blocker(Reason.DISABLED), now)
+    """These don't wait for their turn, because the job may be enabled again by then."""
+    for job in [job for job in map(scheduler.jobs.get, scheduler.queue.to_check) if job is not None and job.disabled]:
+        for run in () if job.is_external else scheduler.runs.queued(job.name):
+            refusal = ask_gate(scheduler, job, run)
+            if refusal is not None and refusal.blocker.reason is Reason.DISABLED and batch.has_room(Cost.RUN):
+                record_without_running(scheduler, batch, refusal.apply_to(run, now))
 
 
 def _drop_obsolete(scheduler: SchedulerState, batch: Batch, name: str, now: TimeNs) -> Job | None:
@@ -126,11 +118,11 @@ def _drop_obsolete(scheduler: SchedulerState, batch: Batch, name: str, now: Time
         elif job.is_external:
             scheduler.queue.set_aside(name)  # The job waits for its host's reports, not for a node.
             return None
-        elif job.concurrency in NEWEST_ONLY_POLICIES and len(current := _current_runs(scheduler, name)) > 1:
-            oldest, *_, newest = sorted(current, key=lambda run: run.decided)
+        elif job.concurrency in NEWEST_ONLY_POLICIES and (replaced := _find_replaced(scheduler, job)):
+            oldest, newest = replaced
             skip_queued_run(scheduler, batch, oldest, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest.run_id)), now)
         elif (result := _expire_surplus_fire(scheduler, job, run_ids, now)) is not None:
-            _finish_queued_run(scheduler, batch, result)
+            record_without_running(scheduler, batch, result)
         else:
             return job
     return None
@@ -139,6 +131,14 @@ def _drop_obsolete(scheduler: SchedulerState, batch: Batch, name: str, now: Time
 def _current_runs(scheduler: SchedulerState, name: str) -> list[Execution]:
     """Return the job's queued runs without those of backfills and reruns, which neither replace nor are replaced."""
     return [run for run in scheduler.runs.queued(name) if not run.is_for_past]
+
+
+def _find_replaced(scheduler: SchedulerState, job: Job) -> tuple[Execution, Execution] | None:
+    """Return a queued run that a newer one replaces, and that one. Under `queue_newest`, a fire replaces none."""
+    runs = sorted(_current_runs(scheduler, job.name), key=lambda run: run.decided)
+    may_be_fire = job.concurrency is not Concurrency.QUEUE_NEWEST
+    newer = [run for run in runs[1:] if may_be_fire or run.trigger is not Trigger.SCHEDULE]
+    return (runs[0], newer[-1]) if newer else None
 
 
 def _expire_surplus_fire(scheduler: SchedulerState, job: Job, run_ids: Sequence[int], now: TimeNs) -> Execution | None:
@@ -161,18 +161,19 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, run_ids: Sequence[
 
 def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs, *, has_turn: bool = False) -> bool:
     """Start the job's oldest queued run if possible. Return whether it is worth trying the job again."""
-    placeholder = missing_nodes.next_queued_run(scheduler, job)
+    placeholder = next_queued_run(scheduler, job)
     if placeholder is None:
+        if (reopening := find_reopening(scheduler, job)) is not None:
+            scheduler.holds.set(ExecutionKey(job.name, 0, 0, ""), reopening)
         return False
     if placeholder.key in scheduler.kills:  # This batch had no room to cancel it.
         return False
-    if is_stopped_by_disabling(scheduler, job, placeholder):  # The job was disabled earlier in this batch.
-        return False
-    if has_already_succeeded(scheduler, placeholder):
-        skip_queued_run(scheduler, batch, placeholder, ALREADY_SUCCEEDED, now)
-        return True
-    if blocker := find_edit_blocker(scheduler, job, placeholder):
-        skip_queued_run(scheduler, batch, placeholder, blocker, now)
+    if (refusal := ask_gate(scheduler, job, placeholder) or _find_newer_fire(scheduler, job, placeholder)) is not None:
+        if refusal.state.is_final:
+            record_without_running(scheduler, batch, refusal.apply_to(placeholder, now))
+        else:
+            replace_execution(scheduler, batch, refusal.apply_to(placeholder, now))
+            scheduler.queue.set_deadline(job.name, placeholder.run_id, refusal.deadline)
         return True
     if find_blocker(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
@@ -197,15 +198,25 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
     if not placeholder.not_before:  # Until now, the run has waited for something other than a node.
         until = missing_nodes.node_wait_deadline(scheduler, job, missing, placeholder, now, since=now)
         if until <= now:
-            _finish_queued_run(scheduler, batch, give_up_waiting(placeholder, job, missing, now))
+            record_without_running(scheduler, batch, give_up_waiting(placeholder, job, missing, now))
             return True
         _keep_waiting(scheduler, batch, placeholder, missing, until)
         scheduler.queue.set_deadline(job.name, placeholder.run_id, until)
         return True
-    if placeholder.obstacle == _BUSY_NODES.detail:  # The node has left again.
+    if placeholder.obstacle == _BUSY_NODES.detail or placeholder.takes_turn:  # The node has left meanwhile.
         _keep_waiting(scheduler, batch, placeholder, missing, placeholder.not_before)
     scheduler.queue.set_aside(job.name)
     return False
+
+
+def _find_newer_fire(scheduler: SchedulerState, job: Job, run: Execution) -> Refusal | None:
+    """Give up a fire that was held back, if the job only catches up its newest fire and a newer one can run."""
+    if not (run.is_held and run.trigger is Trigger.SCHEDULE and job.catchup.policy is CatchupPolicy.LATEST):
+        return None
+    after = max(run.fire, 0 if scheduler.pause is None else scheduler.pause.until)
+    schedule = scheduler.schedule(job)
+    newer = schedule and scheduler.exclusions.next_fire(job, schedule, after, until=scheduler.now)
+    return Refusal(ExecutionState.MISSED, Blocker(Reason.SUPERSEDED)) if newer else None
 
 
 def _keep_waiting(scheduler: SchedulerState, batch: Batch, run: Execution, blocker: Blocker, until: TimeNs) -> None:
@@ -233,7 +244,7 @@ def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
 
 
 def _end_expired(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
-    """End the runs whose deadline for finding a node, for a report or for an answer has passed."""
+    """End the runs whose deadline has passed: for a node, the gate, their turn, a report or an answer."""
     deadlines = scheduler.queue.deadlines
     while deadlines and batch.has_room(Cost.RUN):
         deadline, name, run_id = deadlines[0]
@@ -253,23 +264,33 @@ def _expire(scheduler: SchedulerState, batch: Batch, run: Execution, now: TimeNs
         skip_queued_run(scheduler, batch, run, Blocker(Reason.DELETED), now)
         return
     if run.reason == Reason.NO_REPORT:
-        _finish_queued_run(scheduler, batch, mark_unreported(run, now))
+        record_without_running(scheduler, batch, mark_unreported(run, now))
         return
     if run.awaits_approval:
         missed = Blocker(Reason.NO_ANSWER).apply_to(run, ExecutionState.MISSED, finished=now)
-        _finish_queued_run(scheduler, batch, missed)
+        record_without_running(scheduler, batch, missed)
         return
     _, missing = find_nodes(scheduler, job, run)
     if missing is not None and missing.reason is Reason.NO_TARGET:
-        _finish_queued_run(scheduler, batch, give_up_waiting(run, job, missing, now))
+        record_without_running(scheduler, batch, give_up_waiting(run, job, missing, now))
         return
+    if (refusal := ask_gate(scheduler, job, run)) is not None and refusal.state.is_final:
+        record_without_running(scheduler, batch, refusal.apply_to(run, now))
+        return
+    blocker = find_blocker(scheduler, job, new=False)
+    is_first = run.run_id == scheduler.queue.by_job[job.name][0]
+    is_surplus = run.reason == Reason.CATCHING_UP or (job.concurrency in _SKIPPING_POLICIES and not is_first)
+    if is_surplus and (blocker is not None or not is_first) and Start.of(run) is Start.AUTOMATIC:
+        skip_queued_run(scheduler, batch, run, Blocker(Reason.OVERLAP), now)
+        return
+    # The queue stands still during a pause, which only counts against the window of automatic runs.
     was_paused = scheduler.pause is not None and scheduler.pause.covers(run.not_before)
-    could_start = not was_paused and find_blocker(scheduler, job, new=False) is None
+    could_start = blocker is None and not (was_paused and Start.of(run) is not Start.AUTOMATIC)
     # The run is missed if its deadline passed while no leader was planning. Comparing with `now` would also drop runs
     # whose deadline a working leader handles late, because thousands expire at once.
     if could_start and scheduler.planning_since - run.not_before > ON_TIME_TOLERANCE_NS:
         missed = Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
-        _finish_queued_run(scheduler, batch, missed)
+        record_without_running(scheduler, batch, missed)
         return
     # A node has appeared in time, so the run only waits for other runs.
     has_ticket = Ticket(job.name, Work.QUEUED_RUN, job.name) in scheduler.fair_queue
@@ -279,19 +300,4 @@ def _expire(scheduler: SchedulerState, batch: Batch, run: Execution, now: TimeNs
 
 
 def skip_queued_run(scheduler: SchedulerState, batch: Batch, run: Execution, blocker: Blocker, now: TimeNs) -> None:
-    _finish_queued_run(scheduler, batch, blocker.apply_to(run, ExecutionState.SKIPPED, finished=now))
-
-
-def _finish_queued_run(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:
-    """Replace the placeholder of a queued run by its final record."""
-    scheduler.queue.remove(result.job, result.run_id)
-    replace_execution(scheduler, batch, result)
-    batch.decided.append(result)
-    batch.results.append((result, None))
-    if result.counts_as_missed:
-        count_missed(scheduler, batch, result)
-        return
-    job = scheduler.job_of(result)
-    if job is not None and result.reason == Reason.SUPERSEDED and result.trigger not in USER_TRIGGERS:
-        state = scheduler.observer.on_superseded(scheduler.state(job.name), job, result)
-        batch.set_state(scheduler.states, job.name, state)
+    record_without_running(scheduler, batch, blocker.apply_to(run, ExecutionState.SKIPPED, finished=now))

@@ -10,7 +10,8 @@ from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle, required_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
-from dkronpy.core.planner.starting.decisions import add_run, find_blocker, launch_run
+from dkronpy.core.planner.starting.concurrency import find_blocker
+from dkronpy.core.planner.starting.decisions import add_run, launch_run
 from dkronpy.core.values.units import HOUR, MINUTE, TimeNs
 
 MAX_START_DELAY_NS: Final = MINUTE

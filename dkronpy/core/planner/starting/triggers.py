@@ -11,12 +11,12 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ExecutionKey, Obstacle, Reason, Trigger
+from dkronpy.core.model.runs.execution import ExecutionKey, Reason, Trigger
 from dkronpy.core.planner.admission.fair_queue import Ticket
 from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Decision
-from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, next_queued_run
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.chain_variables import describe_missing_data
+from dkronpy.core.planner.starting.concurrency import next_queued_run
 from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.state.trigger_table import TriggerLine
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
@@ -101,19 +101,12 @@ def _consume_trigger(
         return  # The job was deleted with its history.
     decision = Decision(job, record.at, record.kind, run_id=run_id, env=record.env, origin=record.origin)
     reason = _skip_reason(scheduler, job, record, now) if cancelled_by is None else Reason.CANCELLED
-    if reason is None and (job.parents or record.parents):
-        run = Execution(name, run_id, env=decision.env, origin=decision.origin)
-        if missing := describe_missing_data(run, job, scheduler.env):
-            reason = Reason.MISSING_DATA
-            decision = replace(decision, obstacle=Obstacle(missing_data=missing))
     apply_decision(scheduler, batch, replace(decision, reason=reason, cancelled_by=cancelled_by or ""), now)
 
 
 def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now: TimeNs) -> Reason | None:
-    """Return why a trigger may not run, or None if it may. A request to run now always may, unless it comes from a
-    backup that was restored with `--paused`. Triggers by parents or for a later time follow the rules of schedules."""
-    if scheduler.is_from_trial_restore(record.at):
-        return Reason.PAUSED
+    """Return why a trigger's time gives no run, or None if it does. That of a request to run now always does. Triggers
+    by parents or for a later time follow the rules of schedules."""
     if record.kind is not Trigger.PARENT and not record.is_planned:
         return None
     # A step after a backfill or a rerun is judged by the time that it works for, and waits for the end of a pause.

@@ -48,7 +48,7 @@ class JobDefinitions:
     """The jobs as the leader schedules them. `cursor` and `states` already include the commit that is under way."""
 
     def __init__(self, cursor: Cursor, states: Mapping[str, JobState], now: TimeNs) -> None:
-        self.cursor = cursor
+        self.cursor = replace(cursor, restored=now) if cursor.restored > now else cursor  # Its clock was ahead.
         self.now = now
         """The time of the last plan. It stands still when the clock goes back a little."""
         self.zone = default_zone()
@@ -167,6 +167,7 @@ class JobDefinitions:
             parts = [part for part in parts if not part[0].ephemeral or part[0].since >= renewed_at]
         settled = self.decided_fires(name, edits)
         early = early_fires(state)
+        parts = [*_split_at(self.cursor.restored, parts)]  # Fires on both sides of it can't share a record.
         for job, after, until in _split_at(early[-1], parts) if early else parts:
             schedule = self.schedule(job)
             fire = None if schedule is None else next_fire(job, schedule, after)

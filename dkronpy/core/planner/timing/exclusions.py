@@ -46,6 +46,10 @@ class Exclusion:
     def description(self) -> str:
         return describe_exclusion(self.calendar)
 
+    @property
+    def obstacle(self) -> Obstacle:
+        return Obstacle(calendar=self.calendar, blackout=not self.calendar)
+
 
 @dataclass(frozen=True)
 class Exclusions:
@@ -144,8 +148,7 @@ class Exclusions:
         if pause is not None and pause.covers(fire):
             return Decision(job, fire, reason=Reason.PAUSED)
         if (excluded := self.find(job, fire)) is not None:
-            obstacle = Obstacle(calendar=excluded.calendar, blackout=not excluded.calendar)
-            return Decision(job, fire, reason=Reason.EXCLUDED, obstacle=obstacle)
+            return Decision(job, fire, reason=Reason.EXCLUDED, obstacle=excluded.obstacle)
         reason = too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire, until=now))
         return Decision(job, fire, reason=reason, env=env_at(schedule, fire) if reason is None else {})
 

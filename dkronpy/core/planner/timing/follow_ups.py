@@ -3,9 +3,11 @@
 A retry normally runs the job's newest definition, so that an edit can mend it. After a follow-up, that would lose the
 earlier work and do the later work twice. So the job's state keeps the earlier work until its run has ended."""
 
+import zlib
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
+import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
@@ -40,3 +42,9 @@ def find_work(job: Job, state: JobState | None, execution: Execution) -> Job | E
     if state is None or not state.earlier_work:
         return job
     return next((work for work in state.earlier_work if work.fire == execution.fire), job)
+
+
+def digest_work(job: Job, state: JobState, execution: Execution) -> int:
+    """Return a checksum of what `find_work` returns. It is never 0."""
+    work = find_work(job, state, execution)
+    return zlib.crc32(msgspec.json.encode((work.executor, work.executor_config), order="sorted")) or 1

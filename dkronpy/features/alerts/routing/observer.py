@@ -13,7 +13,7 @@ from dkronpy.core.planner.chains.graph import blocking_problem
 from dkronpy.core.planner.hooks import PlanObserver, RunEnding
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.decisions import find_blocker
+from dkronpy.core.planner.starting.concurrency import find_blocker
 from dkronpy.core.values.units import TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import outages
 from dkronpy.features.alerts.routing.approvals import announce_request

@@ -33,7 +33,7 @@ _MIN_DURATION_LIMIT_NS: Final = 600 * SECOND
 """A shorter run never takes too long, unless its job sets `expected`."""
 _DEFAULT_DURATION_LIMIT_NS: Final = DAY
 """This limit applies while a job has too few runs to show its usual duration."""
-_QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
+_QUEUED_REASONS: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL, Reason.CATCHING_UP})
 
 
 def record_overdue_runs(alerts: AlertState, batch: Batch, now: TimeNs) -> None:

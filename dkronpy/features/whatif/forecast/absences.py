@@ -14,8 +14,8 @@ from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.whatif.forecast.fire_series import Effect, EffectSummary, FireSeries
 from dkronpy.util.work import IncrementalWork
 
-_QUEUEING_POLICIES: Final = (Concurrency.ALLOW, Concurrency.QUEUE)
-"""The policies that let more than one run wait."""
+_REPLACING_POLICIES: Final = (Concurrency.CANCEL_OTHER, Concurrency.REPLACE)
+"""The policies that let only one run wait for a node."""
 
 
 class NodeAbsence(NamedTuple):
@@ -96,7 +96,7 @@ class NodeWaitPolicy(NamedTuple):
     @classmethod
     def of(cls, job: Job, since: TimeNs) -> NodeWaitPolicy:
         """Return the policy of the job's first fire after a time, which stands for the later ones."""
-        several = job.concurrency in _QUEUEING_POLICIES and job.catchup.policy is not CatchupPolicy.LATEST
+        several = job.concurrency not in _REPLACING_POLICIES and job.catchup.policy is not CatchupPolicy.LATEST
         schedule = readable_schedule(job)
         max_wait = max_node_wait(job, schedule, (schedule and cached_next_fire(schedule, since)) or since)
         return cls(max_wait, MAX_FIRES_AWAITING_NODE if several else 1)

@@ -155,7 +155,7 @@ def away(start: int, end: int, *nodes: str) -> NodeAbsence:
         ({"catchup": {"window": "3h", "policy": "latest"}}, {"no_node": 23, "waiting": 1}),
         ({"catchup": {"window": "3h", "policy": "none"}}, {"no_node": 24}),
         ({"wait_for_target": "2d"}, {"waiting": 24}),
-        ({"wait_for_target": "2d", "concurrency": "forbid"}, {"no_node": 23, "waiting": 1}),
+        ({"wait_for_target": "2d", "concurrency": "replace"}, {"no_node": 23, "waiting": 1}),
         ({"executor": "external"}, {}),
         ({"shadow": True}, {"no_node": 23, "waiting": 1}),
     ],

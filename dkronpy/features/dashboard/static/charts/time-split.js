@@ -6,7 +6,7 @@ import { isOpen } from '../parts/state.js';
 
 const WAITED = {
   overlap: 'waited for an earlier run to end', group_full: 'waited for a place in its group', no_target: 'waited for a node', no_report: 'waited for its report',
-  approval: 'waited for approval',
+  approval: 'waited for approval', excluded: 'waited for the end of a blackout', catching_up: 'waited for late runs',
 };
 const SECOND = 1000;
 

@@ -97,7 +97,9 @@ const REASONS = {
   approval: 'somebody has to approve it',
   rejected: 'somebody rejected it',
   no_answer: 'nobody approved or rejected it in time',
-  job_changed: 'the job was edited or restored, and the run had no approval for that',
+  job_changed: 'the job was edited or restored before it could start',
+  catching_up: 'late runs of the job go first',
+  unknown_outcome: 'a backup was restored, and it may have run since that backup',
 };
 /** What a run is waiting for. */
 const WAITING = {
@@ -107,6 +109,8 @@ const WAITING = {
   no_report: 'for its report',
   approval: 'for approval',
   paused: 'for the end of the pause',
+  excluded: 'for the end of a blackout',
+  catching_up: 'for late runs of the job',
 };
 
 /** What prevented, delays or ended an execution, in one line; '' if its state, its output and its exit code say it all. */

@@ -1,0 +1,197 @@
+"""Decides whether an execution may start now. Every start asks `ask_gate` at the last moment, however long it has
+waited. `RULES` is the table "What holds a run back" of docs/reference/late-runs.md.
+
+The gate doesn't say whether there is room for the execution: `concurrency.py`, `missing_nodes.py` and `admission/`
+do."""
+
+from collections.abc import Callable
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import AUTOMATIC_TRIGGERS, Execution, ExecutionState, Obstacle, Reason, Trigger
+from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, start_window, unsent_deadline
+from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.chain_variables import describe_missing_data
+from dkronpy.core.planner.timing.follow_ups import digest_work
+from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
+from dkronpy.core.values.units import TimeNs
+
+
+class Start(Enum):
+    """The kinds of start that the rules tell apart."""
+
+    AUTOMATIC = auto()
+    """The first attempt of a fire, of a run that was requested for a later time, or of a dependent job."""
+    RETRY = auto()
+    """A further attempt of one of these."""
+    PAST_STEP = auto()
+    """The first attempt of a step after a backfill or a rerun."""
+    BACKFILL = auto()
+    """Any attempt of a backfill's run, or a further attempt of a `PAST_STEP`."""
+    REQUEST = auto()
+    """Any attempt of a rerun, or of a run that was requested for now."""
+
+    @classmethod
+    def of(cls, run: Execution) -> Start:
+        if run.trigger is Trigger.BACKFILL:
+            return cls.BACKFILL
+        if not (run.trigger in AUTOMATIC_TRIGGERS or run.is_planned):
+            return cls.REQUEST
+        if run.is_for_past:
+            return cls.BACKFILL if run.attempt > 1 else cls.PAST_STEP
+        return cls.RETRY if run.attempt > 1 else cls.AUTOMATIC
+
+
+class Refusal(NamedTuple):
+    """The gate's answer. With the `state` queued, the execution is held back until `deadline`, or 0 for no limit."""
+
+    state: ExecutionState
+    blocker: Blocker
+    deadline: TimeNs = 0
+
+    def apply_to(self, run: Execution, now: TimeNs) -> Execution:
+        """Return the final record of the execution, or the placeholder of a run that is held back."""
+        finished = now if self.state.is_final else None
+        return self.blocker.apply_to(run, self.state, not_before=self.deadline, finished=finished)
+
+
+def ask_gate(scheduler: SchedulerState, job: Job, run: Execution) -> Refusal | None:
+    """Return why an execution, a queued run or a new one must not start now with this definition, if anything."""
+    start = Start.of(run)
+    for find, state, starts in RULES:
+        if start in starts and (blocker := find(scheduler, job, run)) is not None:
+            if state.is_final or start not in _WITH_WINDOW:
+                return Refusal(state, blocker)
+            deadline = min(_end_of_window(scheduler, job, run), END_OF_SCHEDULES_NS)
+            is_over = deadline <= scheduler.now
+            return Refusal(ExecutionState.MISSED, blocker) if is_over else Refusal(state, blocker, deadline)
+    return None
+
+
+def _end_of_window(scheduler: SchedulerState, job: Job, run: Execution) -> TimeNs:
+    """The window of a run that has only waited for other runs, or for its approval, begins with its turn."""
+    if run.attempt == 1:
+        return unsent_deadline(scheduler, job, run)
+    window = start_window(scheduler, job, run)
+    if run.is_waiting:
+        return run.not_before or scheduler.now + window
+    return (run.not_before or run.fire) + window
+
+
+def is_closed(scheduler: SchedulerState, job: Job) -> bool:
+    """Return whether the gate holds back the job's automatic runs."""
+    return scheduler.is_paused or scheduler.exclusions.find(job, scheduler.now) is not None
+
+
+def find_reopening(scheduler: SchedulerState, job: Job) -> TimeNs | None:
+    """Return when the exclusion ends that applies to the job now, if any does."""
+    exclusion = scheduler.exclusions.find(job, scheduler.now)
+    return None if exclusion is None else exclusion.until
+
+
+def is_outcome_unknown(scheduler: SchedulerState, job: Job, due: TimeNs) -> bool:
+    """Return whether the cluster that a backup came from may have started what was due at this time."""
+    return max(due, job.created) <= scheduler.cursor.restored
+
+
+def _newest(scheduler: SchedulerState, job: Job, run: Execution) -> Job | None:
+    """Return the definition that applies now, or None if the job is gone. A late fire comes with that of its time."""
+    if not scheduler.has_unadopted_edit(run.job):
+        return job
+    current = scheduler.current(run.job)
+    return current if current is not None and current.created == job.created else None
+
+
+# ---- The rules.
+
+
+def _deleted(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    return Blocker(Reason.DELETED) if _newest(scheduler, job, run) is None else None
+
+
+def _disabled(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    is_disabled = (_newest(scheduler, job, run) or job).disabled and job.name not in scheduler.suspended_jobs
+    return Blocker(Reason.DISABLED) if is_disabled else None
+
+
+def _already_succeeded(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    if job.ephemeral and scheduler.is_finished_ephemeral(run.job) and not run.chain.by_hand:
+        return Blocker(Reason.CANCELLED, "the job is ephemeral, and has already succeeded")
+    return None
+
+
+def _approval_void(_scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    is_new = not (run.attempt or run.is_waiting)  # It has yet to ask.
+    if is_new or not (job.approval or run.approval):
+        return None
+    is_approved = run.approval is not None and run.approval.at and run.approval.revision == job.since
+    return None if is_approved else Blocker(Reason.JOB_CHANGED)
+
+
+def _other_work(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    if run.work and run.work != digest_work(job, scheduler.state(run.job), run):
+        return Blocker(Reason.JOB_CHANGED, "the job's work was changed after the run had started on other nodes")
+    return None
+
+
+def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    has_parents = job.parents or (run.origin is not None and run.origin.parents)
+    if has_parents and run.origin is not None and (missing := describe_missing_data(run, job, scheduler.env)):
+        return Blocker(Reason.MISSING_DATA, Obstacle(missing_data=missing))
+    return None
+
+
+def _trial_restore(scheduler: SchedulerState, _job: Job, run: Execution) -> Blocker | None:
+    is_from_backup = scheduler.is_from_trial_restore(_due(run) if run.trigger is Trigger.BACKFILL else run.fire)
+    return Blocker(Reason.PAUSED) if is_from_backup else None
+
+
+def _restored(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    is_unknown = scheduler.cursor.restored and is_outcome_unknown(scheduler, job, _due(run))
+    return Blocker(Reason.UNKNOWN_OUTCOME) if is_unknown else None
+
+
+def _due(run: Execution) -> TimeNs:
+    if run.attempt > 1:
+        return run.not_before
+    return max(run.due, run.decided) if run.trigger is Trigger.BACKFILL else run.due
+
+
+def _too_late(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    is_expired = run.attempt == 1 and is_dispatch_expired(scheduler, job, run, scheduler.now)
+    return Blocker(Reason.OUTSIDE_WINDOW) if is_expired else None
+
+
+def _paused(scheduler: SchedulerState, _job: Job, _run: Execution) -> Blocker | None:
+    return Blocker(Reason.PAUSED) if scheduler.is_paused else None
+
+
+def _excluded(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    exclusion = scheduler.exclusions.find(_newest(scheduler, job, run) or job, scheduler.now)
+    return None if exclusion is None else Blocker(Reason.EXCLUDED, exclusion.obstacle)
+
+
+class _Rule(NamedTuple):
+    find: Callable[[SchedulerState, Job, Execution], Blocker | None]
+    state: ExecutionState
+    """What becomes of an execution that it stops."""
+    starts: tuple[Start, ...] = tuple(Start)
+
+
+_WITH_WINDOW: Final = (Start.AUTOMATIC, Start.RETRY)
+"""Other starts wait without a limit, because no later run makes up for them."""
+RULES: Final = (
+    _Rule(_deleted, ExecutionState.SKIPPED, (Start.AUTOMATIC,)),
+    _Rule(_disabled, ExecutionState.SKIPPED, (Start.AUTOMATIC, Start.PAST_STEP)),
+    _Rule(_already_succeeded, ExecutionState.SKIPPED, (Start.AUTOMATIC,)),
+    _Rule(_approval_void, ExecutionState.SKIPPED),
+    _Rule(_missing_data, ExecutionState.SKIPPED),
+    _Rule(_trial_restore, ExecutionState.SKIPPED),
+    _Rule(_restored, ExecutionState.MISSED),
+    _Rule(_other_work, ExecutionState.MISSED),
+    _Rule(_paused, ExecutionState.QUEUED, (Start.AUTOMATIC, Start.RETRY, Start.PAST_STEP, Start.BACKFILL)),
+    _Rule(_excluded, ExecutionState.QUEUED, (Start.AUTOMATIC, Start.RETRY)),
+    _Rule(_too_late, ExecutionState.MISSED, (Start.AUTOMATIC,)),
+)
+"""The first rule that applies decides."""
