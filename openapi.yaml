@@ -8894,7 +8894,7 @@ components:
         reason:
           type: string
           enum: ['', overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full,
-            cancelled, deleted, no_report, disabled, shadow, missing_data, approval, rejected, no_answer, job_changed]
+            cancelled, deleted, no_report, disabled, shadow, missing_data, approval, rejected, no_answer, job_changed, catching_up, unknown_outcome]
           description: Why it was skipped or missed, or what it is waiting for.
         trigger:
           type: string

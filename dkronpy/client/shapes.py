@@ -599,7 +599,7 @@ class Execution(TypedDict):
     """Why it was skipped or missed, or what it is waiting for. Values: empty, `overlap`, `paused`, `excluded`,
     `no_target`, `outside_window`, `superseded`, `not_wanted`, `too_many_targets`, `queue_full`, `group_full`,
     `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`, `approval`, `rejected`, `no_answer`,
-    `job_changed`."""
+    `job_changed`, `catching_up`, `unknown_outcome`."""
     trigger: str
     """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
     trigger_type: str

@@ -38,6 +38,7 @@ class RecordingGap(StrEnum):
     CLOCK = "clock"
     MERGED = "merged"
     WAIT = "wait"
+    LATE = "late"
     PRUNED = "pruned"
     FORGOTTEN = "forgotten"
     UNDECIDED = "undecided"
@@ -57,6 +58,7 @@ GAP_MESSAGES: Final = {
     RecordingGap.CLOCK: "a clock was set back at about that time",
     RecordingGap.MERGED: "fires share a record, so only the first of them and their number were checked",
     RecordingGap.WAIT: "runs started late, and the record doesn't say whether they were queued; 0.1.0 never does",
+    RecordingGap.LATE: "late runs took turns, or were held back by a pause, an exclusion, an edit or a restore",
     RecordingGap.PRUNED: "the outcome depends on runs that the history may no longer have",
     RecordingGap.FORGOTTEN: "fires before the oldest record were not compared, "
     "because the history may have dropped them",

@@ -51,6 +51,16 @@ def _first_outcomes(run: RecordedRun) -> tuple[str, ...]:
     return (describe_outcome(run.first), OUTCOME_WAITS) if unseen_wait else (describe_outcome(run.first),)
 
 
+def _was_held_back(run: RecordedRun) -> bool:
+    """Return whether the outcome depends on what happened between the run's time and its start."""
+    first = run.first
+    reason = first.waited_for if first.attempt else first.reason
+    if run.waited:
+        return reason in (Reason.CATCHING_UP, Reason.PAUSED, Reason.EXCLUDED)
+    is_stopped = reason in (Reason.DISABLED, Reason.DELETED) and first.trigger is Trigger.SCHEDULE
+    return is_stopped or reason == Reason.UNKNOWN_OUTCOME
+
+
 def _with_obstacles(scenario: ReplayScenario, run: RecordedRun) -> Iterator[ReplayScenario]:
     """Yield the scenario with made-up runs that block this run for the recorded reason. The real blocker may be missing
     from the recording: its result may have reached the leader late, or it may have been deleted."""
@@ -107,6 +117,8 @@ class OutcomeCheck:
             findings.add_unchecked(RecordingGap.ELSEWHERE, record.name)
         elif first.is_for_past or (first.reason == Reason.CANCELLED and not run.waited):
             findings.add_unchecked(RecordingGap.REQUEST, record.name)
+        elif _was_held_back(run):
+            findings.add_unchecked(RecordingGap.LATE, record.name)
         elif first.attempt > 1 or (first.count > 1 and not scheduled):
             findings.add_unchecked(RecordingGap.PRUNED if first.attempt else RecordingGap.MERGED, record.name)
         else:
@@ -207,12 +219,12 @@ class OutcomeCheck:
         first = run.first
         now = run.left_queue
         replaced = first.state is ExecutionState.SKIPPED and first.reason == Reason.SUPERSEDED
-        if not (replaced or (first.attempt == 1 and first.not_before)):
+        if _was_held_back(run) or not (replaced or (first.attempt == 1 and first.not_before)):
             return
         replayed = list[str]()
         for index, job in enumerate(record.possible_definitions(now + 1)):
             if replaced:
-                newer = Execution(job.name, first.run_id + 1, decided=now + 1)
+                newer = Execution(job.name, first.run_id + 1, trigger=Trigger.MANUAL, decided=now + 1)
                 runs = [
                     concurrent_runs.running_placeholder(Execution(job.name, 0)),
                     concurrent_runs.queued_placeholder(newer),
