@@ -23,7 +23,7 @@ async def find_undecryptable(store: Store, keys: Keys, encryption_keys: Sequence
         *(encrypted for feature in FEATURES for encrypted in feature.encrypted_kinds),
         ("secret", keys.secret, JobSecretWriter.secret_name_format),
     ):
-        for name, record in (await _load_records(store, keys, kind)).items():
+        for name, record in (await load_records(store, keys, kind)).items():
             if (encrypted := record.value.sealed) and not encryption.is_readable(owner.format(name), encrypted):
                 names.append(f"{label} {name}")
     return names
@@ -37,23 +37,23 @@ async def needs_key(store: Store, keys: Keys, key: bytes, others: Sequence[bytes
 async def find_missing_references(store: Store, keys: Keys, settings: Settings) -> list[str]:
     """Return warnings about jobs that need a calendar, a channel, a secret or a mail server that is missing."""
     jobs_by_reference: dict[Reference, list[str]] = {}
-    for name, job in (await _load_records(store, keys, keys.job)).items():
+    for name, job in (await load_records(store, keys, keys.job)).items():
         if not job.value.pruned:
             for reference in find_references(job.value):
                 jobs_by_reference.setdefault(reference, []).append(name)
-    calendars = await _load_records(store, keys, keys.calendar)
+    calendars = await load_records(store, keys, keys.calendar)
     resources = ClusterResources(
         calendars={name for name, record in calendars.items() if record.value.calendar is not None},
         channels=(),
-        secrets=await _load_records(store, keys, keys.secret),
+        secrets=await load_records(store, keys, keys.secret),
         mail=bool(settings.mail_host),
     )
     for feature in FEATURES:
-        resources = await feature.add_resources(resources, partial(_load_records, store, keys), settings)
+        resources = await feature.add_resources(resources, partial(load_records, store, keys), settings)
     return resources.warnings(jobs_by_reference)
 
 
-async def _load_records(store: Store, keys: Keys, kind: AnyKind) -> dict[str, Versioned[Any]]:
+async def load_records(store: Store, keys: Keys, kind: AnyKind) -> dict[str, Versioned[Any]]:
     """Return all records of a kind, by name."""
     records: dict[str, Versioned[Any]] = {}
     after = ""

@@ -29,7 +29,7 @@ IDEMPOTENCY_KEY: Final = HttpHeader(
     "A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key "
     "within 24 hours, to any server, it has no second effect. The response then has the header "
     "`Idempotent-Replayed: true`, the first status, and the same run, backfill, link or silence. It shows them and the "
-    "job as they are now, without warnings. A request that is refused or changes nothing does not use up its key. Each "
+    "job as they are now, without warnings. A request that is refused or a dry run does not use up its key. Each "
     "caller and each signed link has its own keys, and keeps the newest 50,000. Routes that don't list this header "
     "ignore it.",
     schema={**STRING, "minLength": 1, "maxLength": 255, "pattern": "^[ -~]+$"},

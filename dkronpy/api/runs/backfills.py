@@ -32,7 +32,7 @@ from dkronpy.core.planner.timing.backfill_selection import (
     select_fires,
 )
 from dkronpy.core.planner.timing.backlog import is_decided
-from dkronpy.core.planner.timing.fires import readable_schedule
+from dkronpy.core.planner.timing.fires import readable_schedule, with_own_zone
 from dkronpy.core.schedule import ScheduleError
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, add_time_offsets, default_zone, zone_or_utc
 from dkronpy.core.values.document import Document
@@ -59,6 +59,8 @@ class BackfillRequest(Document, frozen=True, gc=False, omit_defaults=True):
 def _parse(data: dict[str, Any], job: Job, now: TimeNs) -> tuple[BackfillRequest, TimeNs, TimeNs]:
     """Return the request and its range (start, end]. The default of `to` is now. Dates and times without an offset are
     in the zone of the job's schedule. Raises SpecError."""
+    if (first := with_own_zone(job, 0)).timezone == default_zone().name:
+        job = first
     schedule = readable_schedule(job)
     zone = zone_or_utc(job.timezone) if schedule is None else schedule.zone
     if isinstance(last := data.get("to"), str):
@@ -142,10 +144,12 @@ _CREATED: Final = {201: Annotated[JsonResponse[BackfillChoiceSchema], HttpHeader
 
 class BackfillRoutes(ContextResource, tag="jobs"):
     def _replay_creation(self, request: Request, replayed: IdempotentRequest) -> Response:
+        left_out = {BackfillOmission(reason): count for reason, count in replayed.left_out.items()}
+        if not replayed.id:
+            return respond(request, BackfillChoiceSchema([], left_out, None))
         stored = self._mirror.backfills.get(replayed.job)
         if stored is None or str(stored.value.since) != replayed.id:
             raise result_gone("its backfill")
-        left_out = {BackfillOmission(reason): count for reason, count in replayed.left_out.items()}
         return self._respond_created(request, replayed.job, stored.value, left_out)
 
     @route("GET /v1/backfills", Permission.VIEW)
@@ -197,10 +201,12 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         since = max(now, job.value.created, 0 if old is None else old.value.since + 1)
         fires = tuple(choice.fires)
         backfill = Backfill(since, author_of(request), start, end, spec.policy, spec.parallel, fires, before)
-        if spec.dry_run or not choice.fires:
+        left_out = {reason.value: count for reason, count in choice.left_out.items()}
+        if not (spec.dry_run or fires):
+            await self._catalog.backfills.use_up_key(IdempotentRequest(name, left_out=left_out))
+        if spec.dry_run or not fires:
             warning = self._warn_of_side_parents(request, name) if fires else UNSET
             return respond(request, BackfillChoiceSchema([*map(format_rfc3339, fires)], choice.left_out, None, warning))
-        left_out = {reason.value: count for reason, count in choice.left_out.items()}
         if not await self._catalog.backfills.put(backfill, job, record, left_out):
             raise HttpError(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
         return self._respond_created(request, name, backfill, choice.left_out)

@@ -17,11 +17,14 @@ from dkronpy.console.terminal import ProgressLine
 from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:
+    from dkronpy.agent.restore_gap import UnknownFires
     from dkronpy.cluster.config import Settings
     from dkronpy.storage.backup.file import BackupTrailer
     from dkronpy.storage.history.contract import History
     from dkronpy.storage.store.contract import Store
 
+type _Restored = tuple[int, list[str], list[str], list[UnknownFires]]
+"""The number of lines, the secrets that no key decrypts, warnings, and the fires with an unknown outcome."""
 type _StorageWork[T] = Callable[[Store, History], Awaitable[T]]
 
 _BACKUP_SUMMARY: Final = "back up a cluster's jobs, state and history to a file"
@@ -39,12 +42,18 @@ Checks the file before it writes anything. The store and the history must be
 empty; --overwrite empties them first, but tokens and links that have ended
 stay invalid. Reads FILE.key, if there is one.
 
+Fires since the backup may have run. They are listed, and recorded with the
+reason unknown_outcome instead of being repeated. If no server has run since
+the backup, use --catch-up.
+
 To try out a backup, use --paused: until `dkron unpause`, the servers start no
 queued or scheduled runs, and send no notifications."""
 _OVERWRITE_FLAG: Final = "--overwrite"
 _PAUSED_FLAG: Final = "--paused"
+_CATCH_UP_FLAG: Final = "--catch-up"
 _WITHOUT_KEY_FLAG: Final = "--without-key"
 _ALLOW_LOSS_FLAG: Final = "--allow-loss"
+_MAX_LISTED_JOBS: Final = 50
 
 
 def add_commands(commands: CommandParser) -> None:
@@ -69,6 +78,7 @@ def _describe_restore(parser: CommandParser) -> None:
     parser.add_argument("file", metavar="FILE")
     add_flag(parser, _OVERWRITE_FLAG, "empty the store and the history first")
     add_flag(parser, _PAUSED_FLAG, "run no job and notify nobody until `dkron unpause`")
+    add_flag(parser, _CATCH_UP_FLAG, "start the runs that came due since the backup, as after an outage")
     add_flag(parser, _WITHOUT_KEY_FLAG, "if the key is lost, restore without links and ping URLs")
     add_flag(parser, _ALLOW_LOSS_FLAG, "continue even if the history here can't keep everything")
     add_agent_arguments(parser, [SettingGroup.STORAGE])
@@ -156,6 +166,7 @@ async def _with_member_storage[T](context: CommandContext, settings: Settings, w
 def run_restore(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.agent.features import FEATURE_KINDS
     from dkronpy.agent.restore_checks import find_missing_references, find_undecryptable, needs_key
+    from dkronpy.agent.restore_gap import find_unknown_fires
     from dkronpy.agent.restore_losses import predict_restore_losses
     from dkronpy.agent.startup import create_private_directory, lock_data_directory
     from dkronpy.agent.stores import load_store_key, open_database
@@ -166,8 +177,8 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.storage.catalog.keys import Keys
     from dkronpy.storage.catalog.writers.secrets import NoKeyError, SecretCipher
 
-    flags = (_OVERWRITE_FLAG, _PAUSED_FLAG, _WITHOUT_KEY_FLAG, _ALLOW_LOSS_FLAG)
-    overwrite, paused, without_key, allow_loss = (flag in arguments.words for flag in flags)
+    flags = (_OVERWRITE_FLAG, _PAUSED_FLAG, _CATCH_UP_FLAG, _WITHOUT_KEY_FLAG, _ALLOW_LOSS_FLAG)
+    overwrite, paused, catch_up, without_key, allow_loss = (flag in arguments.words for flag in flags)
     path, settings = _parse_arguments("restore", [word for word in arguments.words if word not in flags])
     keys = Keys(settings.keyspace, FEATURE_KINDS)
     key_hint = f"put the backup's key at {key_file_of(path)}, or pass the old cluster's --encrypt"
@@ -183,7 +194,7 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
         for _ in decrypt_values(read_backup(path), load_cipher(), without_key=without_key):
             pass
 
-    async def work(store: Store, history: History, replaced: Store | None = None) -> tuple[int, list[str], list[str]]:
+    async def work(store: Store, history: History, replaced: Store | None = None) -> _Restored:
         async def install_key() -> None:
             for key in read_key_file(path):
                 if await needs_key(store, keys, key, load_server_keys()):
@@ -201,15 +212,17 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
                 overwrite=overwrite,
                 progress=progress.update,
                 paused_at=time.time_ns() if paused else None,
+                unknown_until=0 if catch_up else time.time_ns(),
                 cipher=load_cipher(),
                 without_key=without_key,
                 replaced=replaced,
                 finish=install_key,
             )
         undecryptable = await find_undecryptable(store, keys, load_server_keys())
-        return line_count, undecryptable, await find_missing_references(store, keys, settings)
+        warnings = await find_missing_references(store, keys, settings)
+        return line_count, undecryptable, warnings, [] if catch_up else await find_unknown_fires(store, keys)
 
-    async def restore_exclusively() -> tuple[int, list[str], list[str]]:
+    async def restore_exclusively() -> _Restored:
         if settings.backend is not Backend.EMBEDDED:
             return await _with_storage(settings, work)
         create_private_directory(settings.data_dir)
@@ -221,19 +234,22 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
             return await _with_storage(settings, partial(work, replaced=replaced))
 
     try:
-        line_count, undecryptable, warnings = _run(restore_exclusively())
+        line_count, undecryptable, warnings, unknown = _run(restore_exclusively())
     except NoKeyError:
         way_out = f"{_WITHOUT_KEY_FLAG} restores everything else"
         raise CommandError(f"no key here decrypts the links and ping URLs in {path}: {key_hint}; {way_out}") from None
     message = f"Restored {path}: {line_count} lines."
     if paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
+    elif unknown:
+        message += f"\n{_describe_unknown_fires(unknown)}"
     result = {
         "file": str(path),
         "lines": line_count,
         "paused": paused,
         "unreadable": undecryptable,
         "warnings": warnings,
+        "unknown_outcome": unknown,
     }
     context.output.print_result(result, message)
     for warning in warnings:
@@ -244,6 +260,20 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
             f"cluster's --encrypt. If it had none, first copy {key_file_of(path).name} or its store.key to "
             f"{settings.data_dir / 'store.key'}. Without the key, you have to set these secrets again."
         )
+
+
+def _describe_unknown_fires(unknown: Sequence[UnknownFires]) -> str:
+    lines = [
+        f"{pluralize(len(unknown), 'job')} came due since the backup, and may have run. The servers won't repeat that.",
+        "Once they are up, these commands run the fires whose work is still missing:",
+        *(
+            f"  dkron job backfill {fires['job']} --from {fires['first']} --to {fires['last']} --policy failed"
+            for fires in unknown[:_MAX_LISTED_JOBS]
+        ),
+    ]
+    if len(unknown) > _MAX_LISTED_JOBS:
+        lines.append("`dkron execution list --status missed` shows the rest, with the reason unknown_outcome.")
+    return "\n".join(lines)
 
 
 async def _leave_cluster(settings: Settings, verify: Callable[[], None], *, overwrite: bool) -> Store | None:

@@ -6,9 +6,12 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
+from msgspec.structs import replace
+
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
 from dkronpy.cluster.leader.connections import keep_local_session, keep_session
+from dkronpy.cluster.leader.former_windows import reset_former_windows
 from dkronpy.cluster.leader.leader import Leader, wait_for_mirror
 from dkronpy.cluster.leader.renames import Renamer
 from dkronpy.cluster.leader.resources import LeaderResources
@@ -125,4 +128,7 @@ async def take_over(resources: LeaderResources, epoch: Versioned[Epoch], correct
     await resources.suspension.check()
     await correction.run()
     await resources.suspension.apply_transition(resources, epoch)
-    return Leader(resources, epoch, await load_scheduler_state(resources, epoch.value.epoch), jumps)
+    await reset_former_windows(resources)
+    scheduler = await load_scheduler_state(resources, epoch.value.epoch)
+    scheduler.cursor = replace(scheduler.cursor, windows_reset=True)  # The first batch stores it.
+    return Leader(resources, epoch, scheduler, jumps)

@@ -49,6 +49,8 @@ class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     restored: TimeNs = 0
     """When the store was restored from a backup. What was due by then may have run since the backup, so it doesn't
     start."""
+    windows_reset: bool = False
+    """Whether a leader has run `cluster/leader/former_windows.py`."""
 
     def decided_until(self, job: str) -> TimeNs:
         """Return the time up to which the cursor covers the fires of this job."""

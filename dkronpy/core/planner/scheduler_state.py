@@ -38,11 +38,18 @@ from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
 from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.core.planner.state.trigger_table import TriggerTable
 from dkronpy.core.planner.timing.exclusions import Exclusions
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
 from dkronpy.core.planner.timing.preparation import PreparedTimeline
 from dkronpy.core.values.units import SECOND, TimeNs
 
 SWEEP_THRESHOLD_NS = 30 * SECOND
-"""A new leader moves scheduled runs that are more overdue than this to a `Sweep`, so that they don't delay new ones."""
+"""If a fire is more overdue than this, a new leader moves all late ones to a `Sweep`, so that they don't delay new
+ones."""
+MAX_CATCH_UP_IN_ORDER_NS = 10 * SECOND
+"""For this long, a new leader catches up in the order of the fires' times. Then the jobs take turns, so that one with
+thousands of late fires can't keep the others waiting."""
+DOWNTIME = "downtime"
+"""The source of the tickets for the backlogs in a `Sweep`."""
 
 
 @functools.lru_cache(1024)
@@ -129,9 +136,10 @@ class SchedulerState(JobDefinitions):
             self.add_run(run)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
             yield
-        yield from self.create_sweep(now - SWEEP_THRESHOLD_NS)
-        for name in self.backlogs:
-            self.enqueue(Ticket(name, Work.BACKLOG, "downtime"))
+        was_down = self.timeline.is_due(now - SWEEP_THRESHOLD_NS - 1)
+        yield from self.create_sweep(now - (ON_TIME_TOLERANCE_NS if was_down else SWEEP_THRESHOLD_NS))
+        for name, backlog in self.backlogs.items():
+            self.enqueue(Ticket(name, Work.BACKLOG, DOWNTIME, backlog.first_fire))
             yield
         for name, edits in snapshot.edits.items():
             for edit in edits:
@@ -158,7 +166,17 @@ class SchedulerState(JobDefinitions):
     def enqueue(self, ticket: Ticket | None) -> None:
         """Add the ticket to the fair queue, unless it is there."""
         if ticket is not None and ticket not in self.fair_queue:
-            self.fair_queue.push(self.flow_of(ticket), ticket, self.now)
+            self.fair_queue.push(self.first_flow_of(ticket), ticket, self.now)
+
+    def is_in_order(self, ticket: Ticket) -> bool:
+        """Return whether the ticket is for late fires that start in the order of their times, across all jobs."""
+        is_for_downtime = ticket.work is Work.BACKLOG and ticket.source == DOWNTIME
+        return is_for_downtime and self.now - self.planning_since < MAX_CATCH_UP_IN_ORDER_NS
+
+    def first_flow_of(self, ticket: Ticket) -> Flow:
+        """Tickets that go in order share a flow, until their nodes are too busy and they move to their own."""
+        flow = self.flow_of(ticket)
+        return flow._replace(nodes=None) if self.is_in_order(ticket) and not self.fair_queue.has_flow(flow) else flow
 
     def flow_of(self, ticket: Ticket) -> Flow:
         """Jobs for other nodes have their own flows, so that they don't wait for a slow node."""

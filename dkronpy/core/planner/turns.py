@@ -58,7 +58,8 @@ def _serve(scheduler: SchedulerState, batch: Batch, fires: DueFires) -> Bottlene
             if (current := scheduler.flow_of(ticket)) == flow:
                 queue.close(flow)
                 held_by = held_by or verdict
-            else:  # The job has been edited, so the others in this flow don't wait for the same.
+            else:  # The others in this flow don't wait for the same: it is shared, or the job has been edited.
+                turns += 1
                 queue.push(current, ticket, queue.pop(flow, scheduler.now))
             continue
         turns += 1

@@ -81,6 +81,10 @@ class Zone:
         """Return the local date and time at ``ns``, truncated to microseconds."""
         return datetime.fromtimestamp(ns // SECOND, self._info).replace(microsecond=ns // 1_000 % 1_000_000)
 
+    def name_at(self, second: int) -> str:
+        """Return the name that the zone had at a time. Only the cluster's zone can have had another."""
+        return self.name
+
     def next_zone_switch(self, second: int) -> int | None:
         """Return the next second at which the cluster's default zone is switched to another one, if there is any."""
         return None
@@ -193,6 +197,9 @@ class _SwitchedZone(Zone):
 
     def at(self, ns: TimeNs) -> datetime:
         return self._before.at(ns) if ns // SECOND < self._since else super().at(ns)
+
+    def name_at(self, second: int) -> str:
+        return self._before.name_at(second) if second < self._since else self.name
 
     def next_zone_switch(self, second: int) -> int | None:
         return (self._before.next_zone_switch(second) or self._since) if second < self._since else None

@@ -262,6 +262,12 @@ class Writer:
         await self._mirror.wait_for_revision(revision)
         return revision
 
+    async def use_up_key(self, effect: IdempotentRequest) -> None:
+        """Record the current request although it has changed nothing, if it has an Idempotency-Key. A copy that a
+        hanging server carries out later could change something."""
+        while CURRENT_KEYED_REQUEST.get() is not None and await self._commit([], [], effect) is None:
+            pass
+
     async def _commit_unless_emptied(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Commit, but raise StoreUnavailableError if the store has lost its contents. Guards of absent keys also hold
         in an empty store. So a commit with only such guards is also guarded by the leader's epoch record, which is

@@ -95,6 +95,9 @@ class FairQueue:
     def has_flows(self) -> bool:
         return bool(self._flows)
 
+    def has_flow(self, flow: Flow) -> bool:
+        return flow in self._flows
+
     def push(self, flow: Flow, ticket: Ticket, now: TimeNs) -> None:
         """Add a ticket that is new, or that `pop_deferred` has returned."""
         if ticket not in self._since:

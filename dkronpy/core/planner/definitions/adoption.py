@@ -5,6 +5,7 @@ that applied at that time."""
 
 from collections.abc import Sequence
 from itertools import islice, pairwise, zip_longest
+from math import inf
 
 from msgspec.structs import replace
 
@@ -15,7 +16,7 @@ from dkronpy.core.planner.admission.control import Verdict
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.results.counters import restore_counters
-from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.scheduler_state import DOWNTIME, SchedulerState
 from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.state.definitions import JobBacklog, find_renewal
 from dkronpy.core.planner.timing.backlog import BacklogSpan, decide_span, was_slow_to_count
@@ -59,11 +60,16 @@ def catch_up(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run
         may_run = may_run or _holds_up_chain(scheduler, name)
         if not _decide_portion(scheduler, batch, ticket, spans[0], edits, may_run=may_run):
             return False
-    if not spans or (batch.has_room(Cost.REQUEST) and not scheduler.backlog_spans(name, edits)):
+        spans = scheduler.backlog_spans(name, edits)
+        if not spans and batch.has_room(Cost.REQUEST):
+            _adopt(scheduler, batch, name, edits)
+    else:
         _adopt(scheduler, batch, name, edits)
     if name in scheduler.backlogs:
-        # After downtime, the jobs take turns. An edit is finished first, because the cursor waits for it.
-        scheduler.enqueue(ticket._replace(due=scheduler.now) if ticket.source == "downtime" else ticket)
+        if ticket.source == DOWNTIME:  # An edit keeps its place, because the cursor waits for it.
+            is_in_order = scheduler.is_in_order(ticket)
+            ticket = ticket._replace(due=(spans[0].first_fire if spans else 0) if is_in_order else scheduler.now)
+        scheduler.enqueue(ticket)
     return True
 
 
@@ -80,9 +86,10 @@ def _decide_portion(
     """Decide the span's oldest fires, and record the progress in the job's state. Return whether there was any."""
     now = scheduler.now
     limit = min(batch.max_changes - batch.changes - 1, _MAX_DECISIONS_PER_PORTION if may_run else 1)
-    decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit)
+    runs_until = ticket.due if scheduler.is_in_order(ticket) else inf
+    decisions, position = decide_span(span, now, scheduler.pause, scheduler.exclusions, limit, runs_until)
     if was_slow_to_count(span, decisions):
-        scheduler.fair_queue.close(scheduler.flow_of(ticket))
+        scheduler.fair_queue.close(scheduler.first_flow_of(ticket))
     if decisions and decisions[0].reason is None and not may_run:
         return False
     for decision, following in zip_longest(decisions, decisions[1:]):

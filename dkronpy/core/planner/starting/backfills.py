@@ -19,7 +19,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.concurrency import find_blocker, next_queued_run
 from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.starting.gate import is_outcome_unknown
-from dkronpy.core.planner.timing.fires import schedule_env
+from dkronpy.core.planner.timing.fires import schedule_env, with_own_zone
 from dkronpy.core.values.units import TimeNs
 
 
@@ -55,7 +55,8 @@ def start_backfill_run(scheduler: SchedulerState, batch: Batch, ticket: Ticket, 
         backfill = scheduler.backfills[name]
         run_id = scheduler.unused_run_id(name, scheduler.now)
         origin = TriggerOrigin(backfill.by, backfill.since)
-        decision = Decision(job, fire, Trigger.BACKFILL, run_id=run_id, env=schedule_env(job, fire), origin=origin)
+        env = schedule_env(with_own_zone(job, fire), fire)
+        decision = Decision(job, fire, Trigger.BACKFILL, run_id=run_id, env=env, origin=origin)
         apply_decision(scheduler, batch, decision, scheduler.now)
         state = scheduler.state(name)
         progress = backfill_progress(backfill, state)

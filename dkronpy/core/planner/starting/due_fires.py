@@ -27,7 +27,8 @@ from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import MILLISECOND, SECOND, TimeNs
 
 MAX_LAG_IN_ORDER_NS: Final = 300 * MILLISECOND
-"""Fires only overtake each other when the oldest has waited this long, because that makes each decision slower."""
+"""Fires only overtake each other when the oldest has waited this long for a working leader. That makes each decision
+slower, and after a short outage, the order matters to users."""
 RUNS_AFTER_MISS: Final = 8
 MAX_FIRES_PER_RECORD: Final = 1000
 
@@ -41,7 +42,8 @@ class DueFires:
         self.now = now = scheduler.now
         self.ends_batch = False
         """Whether the batch should take no more turns, because a rename needs one that ends with a second."""
-        is_late = scheduler.timeline.is_due(now - MAX_LAG_IN_ORDER_NS)
+        lag = now - MAX_LAG_IN_ORDER_NS
+        is_late = scheduler.planning_since <= lag and scheduler.timeline.is_due(lag)
         self.in_order = not (is_late or scheduler.fair_queue.deferred)
         self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         """What is noted for late fires, if the cluster is behind."""

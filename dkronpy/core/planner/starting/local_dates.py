@@ -7,6 +7,7 @@ from typing import Protocol
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.http import HTTP_DESCRIPTION
+from dkronpy.core.planner.timing.fires import with_own_zone
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import BasicSchedule
 from dkronpy.core.schedule.zones import DAY_SECONDS, EPOCH_ORDINAL, Zone, zone_or_utc
@@ -28,6 +29,7 @@ def build_date_env(scheduler: KnownJobs, job: Job, execution: Execution) -> dict
         seen.add(first.name)
         timezone = timezone or first.timezone
         first = scheduler.known_job(first.parents[0]) or first
+    first = with_own_zone(first, execution.chain_time)
     zone, time = _find_nominal_time(first, scheduler.schedule(first), execution.chain_time)
     chain_date = _format_date(zone, time)
     if timezone:

@@ -42,6 +42,8 @@ class JobBacklog(msgspec.Struct):
 
     adopted: Job | None
     edits: list[Edit]
+    first_fire: TimeNs = 0
+    """The oldest fire that downtime has left undecided, or 0."""
 
 
 class JobDefinitions:
@@ -192,7 +194,7 @@ class JobDefinitions:
             since = edit.since
             schedule = self.schedule(job) if job is not None and previous is None else None
             if job is not None and schedule is not None and schedule.grace is not None:
-                after = max(0, since - schedule.grace - 1)
+                after = max(_decided_before(edit), since - schedule.grace - 1)
                 fire = next_fire(job, schedule, after)
                 if fire is not None and fire <= since and (adoption is None or adoption.decided < since):
                     already_decided = self.decided_fires(name, edits) if fire > deleted_at else None
@@ -299,8 +301,10 @@ class JobDefinitions:
             sweep = Sweep(self.cursor.time, self.cursor.job, horizon - 1)
             self.cursor = replace(self.cursor, time=horizon, job="", sweeps=(*self.cursor.sweeps, sweep))
         for job in self.jobs.values() if has_older_sweeps else overdue:
-            self.backlogs[job.name] = JobBacklog(job, [])
-            if not self.backlog_spans(job.name, ()):
+            backlog = self.backlogs[job.name] = JobBacklog(job, [])
+            if spans := self.backlog_spans(job.name, ()):
+                backlog.first_fire = spans[0].first_fire
+            else:
                 del self.backlogs[job.name]
             yield
 
@@ -313,6 +317,12 @@ def find_renewal(adopted: Job | None, edits: Sequence[Edit]) -> TimeNs | None:
             return edit.since
         previous = edit.job
     return None
+
+
+def _decided_before(edit: Edit) -> TimeNs:
+    """Return the time up to which a job that is brought back from the trash or a backup has had its outcomes."""
+    state = edit.restored or EMPTY_STATE
+    return max(state.decided, state.last_success or 0, state.last_error or 0, state.last_missed or 0)
 
 
 def _split_at(time: TimeNs, parts: Sequence[tuple[Job, TimeNs, TimeNs]]) -> Iterator[tuple[Job, TimeNs, TimeNs]]:

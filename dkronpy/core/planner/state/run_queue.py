@@ -211,8 +211,8 @@ class RunQueue:
         self._last_turn.pop(job, None)
 
     def rank(self, job: Job, now: TimeNs) -> tuple[int, int, int, str]:
-        """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then the job
-        whose last turn was longest ago, then the run that has waited longest."""
+        """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then in a
+        concurrency group the job whose last turn was longest ago, then the run that has waited longest."""
         first = self.by_job[job.name][0]
         priority = job.priority + max(now - first, 0) // PRIORITY_AGING_INTERVAL_NS
-        return -priority, self._last_turn.get(job.name, 0), first, job.name
+        return -priority, self._last_turn.get(job.name, 0) if job.concurrency_groups else 0, first, job.name

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import MAX_BACKFILL_FIRES, BackfillPolicy
-from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, with_own_zone
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import TimeNs
@@ -30,6 +30,8 @@ class BackfillOmission(StrEnum):
     IN_FLIGHT = "in_flight"
     EXCLUDED = "excluded"
     """A calendar or a blackout excludes its time."""
+    UNKNOWN = "unknown"
+    """It may have run between a backup and its restore, and the backfill only wants fires that did not run."""
     UNDECIDED = "undecided"
     """The leader has not decided it yet."""
     FORGOTTEN = "forgotten"
@@ -68,13 +70,19 @@ def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, p
 
     Raises ScheduleError, or TooManyFiresError."""
     job = replace(job, disabled=False)
-    schedule = compile_schedule(job)
+    created = min(max(job.created, start), end)
+    parts = (with_own_zone(job, start), start, created), (job, created, end)
+    fires = (
+        (each, fire)
+        for each, *span in parts
+        for fire in iterate_fires(partial(next_fire, each, compile_schedule(each)), *span)
+    )
     fire_index = _FireIndex(past)
     selection = BackfillSelection()
-    for fire_count, fire in enumerate(iterate_fires(partial(next_fire, job, schedule), start, end), 1):
+    for fire_count, (definition, fire) in enumerate(fires, 1):
         if fire_count > MAX_BACKFILL_FIRES:
             raise TooManyFiresError
-        reason = fire_index.omission_reason(job, fire, policy)
+        reason = fire_index.omission_reason(definition, fire, policy)
         if reason is None:
             selection.fires.append(fire)
         else:
@@ -91,13 +99,16 @@ class _FireIndex:
         self._skipped: set[TimeNs] = set()
         self._skipped_ranges: list[tuple[TimeNs, TimeNs]] = []
         """Ranges (first, last) of fires that did not run and share a record."""
+        self._unknown_ranges: list[tuple[TimeNs, TimeNs]] = []
         by_run: dict[tuple[int, int], list[Execution]] = defaultdict(list)
         for execution in past.executions:
             if execution.trigger in FIRE_TRIGGERS or execution.rerun_of:
                 by_run[execution.scheduled_time, execution.run_id].append(execution)
         for (fire, _), executions in by_run.items():
             run = Run(executions)
-            if run.is_complete and not run.may_have_run:
+            if run.first.reason == Reason.UNKNOWN_OUTCOME:
+                self._unknown_ranges.append((fire, max(fire, run.first.last)))
+            elif run.is_complete and not run.may_have_run:
                 self._skipped.add(fire)
                 if executions[0].last > fire:
                     self._skipped_ranges.append((fire, executions[0].last))
@@ -119,6 +130,8 @@ class _FireIndex:
             return BackfillOmission.SUCCEEDED
         if runs:
             return None if policy is BackfillPolicy.FAILED else BackfillOmission.FAILED
+        if _is_in_ranges(fire, self._unknown_ranges):
+            return None if policy is BackfillPolicy.FAILED else BackfillOmission.UNKNOWN
         index = bisect_left(self._past.edits, fire, key=lambda edit: edit.since)
         old_job = self._past.edits[index - 1].job if index else None
         if old_job is not None and old_job.shadow:

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
+from math import inf
 
 from msgspec.structs import replace
 
@@ -92,6 +93,10 @@ class BacklogSpan:
     until: TimeNs
     already_decided: DecidedFires | None = None
 
+    @property
+    def first_fire(self) -> TimeNs:
+        return next_fire(self.job, self.schedule, self.after) or self.until
+
     def has_fire_until(self, time: TimeNs) -> bool:
         """Return whether the span has an undecided fire at this time or before it."""
         fires = iterate_fires(partial(next_fire, self.job, self.schedule), self.after, min(self.until, time))
@@ -170,9 +175,10 @@ def split_by_definition(ranges: Sequence[TimeRange], timeline: DefinitionTimelin
 
 
 def decide_span(
-    span: BacklogSpan, now: TimeNs, pause: Pause | None, exclusions: Exclusions, limit: int
+    span: BacklogSpan, now: TimeNs, pause: Pause | None, exclusions: Exclusions, limit: int, runs_until: float = inf
 ) -> tuple[list[Decision], TimeNs]:
-    """Return up to `limit` decisions for the span, oldest first, and the time up to which they cover it."""
+    """Return up to `limit` decisions for the span, oldest first, and the time up to which they cover it. They end
+    before a fire after `runs_until` that would run."""
     decisions: list[Decision] = []
     position = span.after
     individual_until = 0
@@ -184,6 +190,8 @@ def decide_span(
             position = fire
             continue
         decision = exclusions.decide(span.job, span.schedule, fire, now, pause)
+        if decision.reason is None and fire > runs_until and decisions:
+            break
         if decision.reason is not None and span.already_decided is None and fire > individual_until:
             end = _end_of_reason(span, decision, now, pause, exclusions)
             decision = _share_record(span, decision, end)

@@ -240,7 +240,8 @@ def rewind_cursor(cursor: Cursor, now: TimeNs) -> Cursor:
     if cursor.time < rewind_to:
         return replace(cursor, commit=cursor.commit + 1)
     sweeps = (replace(sweep, to=min(sweep.to, rewind_to - 1)) for sweep in cursor.sweeps)
-    return Cursor(rewind_to, "", cursor.commit + 1, tuple(sweep for sweep in sweeps if sweep.start <= sweep.to))
+    kept = tuple(sweep for sweep in sweeps if sweep.start <= sweep.to)
+    return replace(cursor, time=rewind_to, job="", commit=cursor.commit + 1, sweeps=kept, notified=0, burst_periods=())
 
 
 def correct_calendar(record: CalendarRecord, now: TimeNs) -> CalendarRecord:

@@ -17,7 +17,7 @@ from dkronpy.core.model.runs.execution import Obstacle, Reason
 from dkronpy.core.model.runs.explanation import describe_exclusion
 from dkronpy.core.planner.batch import Decision
 from dkronpy.core.planner.timing.early_fires import contains_fire
-from dkronpy.core.planner.timing.fires import next_fire, too_late_reason
+from dkronpy.core.planner.timing.fires import next_fire, too_late_reason, with_own_zone
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
@@ -84,7 +84,7 @@ class Exclusions:
             if (record := self.records.get(name)) is not None and record.calendar is not None:
                 calendar = _with_earlier_holidays(record.calendar, get_zone("UTC").at(fire).year)
                 records[name] = CalendarRecord((CalendarRevision(-1, calendar=calendar),))
-        return Exclusions(records).find(job, fire)
+        return Exclusions(records).find(with_own_zone(job, fire), fire)
 
     def _find(self, job: Job, fire: TimeNs, *, remember: bool) -> tuple[Exclusion | None, int]:
         """Return the result of `find`, and the steps that it took."""

@@ -3,11 +3,14 @@
 from collections.abc import Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from dkronpy.core.model.job import MAX_DEFAULT_WINDOW_NS, MIN_DEFAULT_WINDOW_NS, CatchupPolicy, Job
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
 from dkronpy.core.schedule.base import CombinedSchedule, SchedulePart, ShiftedSchedule, upcoming_fires
 from dkronpy.core.schedule.hashing import hash_in_range
+from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
 ON_TIME_TOLERANCE_NS = SECOND
@@ -62,6 +65,16 @@ def readable_schedule(job: Job) -> Schedule | None:
         return compile_schedule(job) if job.dependency is None else None
     except ScheduleError:
         return None
+
+
+def with_own_zone(job: Job, time: TimeNs) -> Job:
+    """Return the definition for a time that may lie before the job's creation. The cluster may have had another zone
+    then, which the job has never had."""
+    if job.timezone or time >= job.created:
+        return job
+    zone = default_zone()
+    name = zone.name_at(job.created // SECOND + 1)  # A new zone applies from the next whole second.
+    return job if name == zone.name_at(time // SECOND) else replace(job, timezone=name)
 
 
 def has_one_fire_left(job: Job) -> bool:

@@ -144,7 +144,8 @@ class JobRecordWriter(Writer):
                 raise writing.RecordExistsError("name", f"another job is called {job.name!r} now: rename that first")
             return job
 
-        counters = self._mirror.trash[id].value.counters
+        deleted = self._mirror.trash[id].value
+        counters = msgspec.structs.replace(deleted.counters, decided=deleted.since)
         return await self._write(job.name, make, by=by, state=counters, restoring=True, undeleted=id)
 
     async def _write(
@@ -197,7 +198,7 @@ class JobRecordWriter(Writer):
             guards += self._check_parents(job)
             operations: list[Operation] = []
             has_no_state = old is None and name not in self._mirror.states
-            counts = None if state is None or has_no_state else self._missing_counts(old, name, state)
+            counts = state if old is None or state is None else self._missing_counts(name, state)
             changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
             if changed:
                 operations += self._put_revisions([job], by, counts, dependents if old is None else 0)
@@ -225,6 +226,7 @@ class JobRecordWriter(Writer):
             if not operations:
                 assert current is not None, "a new job always has operations"
                 if await self._confirm_unchanged(keys.job(name), current):
+                    await self.use_up_key(IdempotentRequest(name))
                     return JobWriteResult(current, created=False)
                 continue
             idempotent_request = IdempotentRequest(name, str(run_id or ""), created=old is None)
@@ -257,9 +259,9 @@ class JobRecordWriter(Writer):
             detail = ", ".join(fields)
         return self._audit(by, action, ObjectKind.JOB, new.name, detail=detail, version=new.since)
 
-    def _missing_counts(self, old: Job | None, name: str, backup: JobState) -> JobState | None:
+    def _missing_counts(self, name: str, backup: JobState) -> JobState | None:
         """Return a backup's counters if the leader must add them to the job's state, or None if the state has them."""
-        state = JobState() if old is None else state_of(self._mirror, name)
+        state = state_of(self._mirror, name)
         return None if restore_counters(state, backup) == state else backup
 
     async def delete(

@@ -1,0 +1,38 @@
+"""Lists the fires between a backup and its restore, whose outcome the restored cluster can't know."""
+
+from typing import TypedDict
+
+from dkronpy.agent.restore_checks import load_records
+from dkronpy.core.planner.timing.fires import last_fire, next_fire, readable_schedule
+from dkronpy.core.schedule.zones import override_default_zone
+from dkronpy.core.values.times import format_rfc3339
+from dkronpy.storage.catalog.keys import Keys
+from dkronpy.storage.store.contract import Store
+
+
+class UnknownFires(TypedDict):
+    """The times of a job's first and last fire with an unknown outcome."""
+
+    job: str
+    first: str
+    last: str
+
+
+async def find_unknown_fires(store: Store, keys: Keys) -> list[UnknownFires]:
+    """Return them for a store that has just been restored, oldest first."""
+    stored_cursor, stored_zone = await store.get(keys.cursor()), await store.get(keys.zone())
+    if stored_cursor is None:
+        return []
+    cursor = keys.cursor.decode(stored_cursor.value)
+    jobs = [stored.value for stored in (await load_records(store, keys, keys.job)).values()]
+    found: list[UnknownFires] = []
+    with override_default_zone(None if stored_zone is None else keys.zone.decode(stored_zone.value)):
+        for job in jobs:
+            if job.shadow or job.is_external or (schedule := readable_schedule(job)) is None:
+                continue
+            decided = min([cursor.decided_until(job.name), *(sweep.start for sweep in cursor.sweeps)])
+            after = max(decided, job.since)
+            first, last = next_fire(job, schedule, after), last_fire(job, schedule, after, cursor.restored + 1)
+            if first is not None and last is not None:
+                found.append(UnknownFires(job=job.name, first=format_rfc3339(first), last=format_rfc3339(last)))
+    return sorted(found, key=lambda fires: (fires["first"], fires["job"]))
