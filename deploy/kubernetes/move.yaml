@@ -25,7 +25,7 @@ spec:
             - -ec
             - |
               dkron backup /var/lib/dkron/moved.dkron --backend etcd --backend-machine etcd:2379
-              dkron restore /var/lib/dkron/moved.dkron
+              dkron restore /var/lib/dkron/moved.dkron --catch-up
           env:
             - name: DKRON_ENCRYPT
               valueFrom: {secretKeyRef: {name: dkron, key: encrypt}}

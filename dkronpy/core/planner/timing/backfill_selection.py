@@ -2,7 +2,7 @@
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
@@ -30,7 +30,7 @@ class BackfillOmission(StrEnum):
     IN_FLIGHT = "in_flight"
     EXCLUDED = "excluded"
     """A calendar or a blackout excludes its time."""
-    UNKNOWN = "unknown"
+    UNKNOWN_OUTCOME = "unknown_outcome"
     """It may have run between a backup and its restore, and the backfill only wants fires that did not run."""
     UNDECIDED = "undecided"
     """The leader has not decided it yet."""
@@ -70,16 +70,9 @@ def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, p
 
     Raises ScheduleError, or TooManyFiresError."""
     job = replace(job, disabled=False)
-    created = min(max(job.created, start), end)
-    parts = (with_own_zone(job, start), start, created), (job, created, end)
-    fires = (
-        (each, fire)
-        for each, *span in parts
-        for fire in iterate_fires(partial(next_fire, each, compile_schedule(each)), *span)
-    )
     fire_index = _FireIndex(past)
     selection = BackfillSelection()
-    for fire_count, (definition, fire) in enumerate(fires, 1):
+    for fire_count, (definition, fire) in enumerate(_iterate_past_fires(job, start, end), 1):
         if fire_count > MAX_BACKFILL_FIRES:
             raise TooManyFiresError
         reason = fire_index.omission_reason(definition, fire, policy)
@@ -88,6 +81,13 @@ def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, p
         else:
             selection.left_out[reason] = selection.left_out.get(reason, 0) + 1
     return selection
+
+
+def _iterate_past_fires(job: Job, start: TimeNs, end: TimeNs) -> Iterator[tuple[Job, TimeNs]]:
+    created = min(max(job.created, start), end)
+    for definition, after, until in ((with_own_zone(job, start), start, created), (job, created, end)):
+        for fire in iterate_fires(partial(next_fire, definition, compile_schedule(definition)), after, until):
+            yield definition, fire
 
 
 class _FireIndex:
@@ -131,7 +131,7 @@ class _FireIndex:
         if runs:
             return None if policy is BackfillPolicy.FAILED else BackfillOmission.FAILED
         if _is_in_ranges(fire, self._unknown_ranges):
-            return None if policy is BackfillPolicy.FAILED else BackfillOmission.UNKNOWN
+            return None if policy is BackfillPolicy.FAILED else BackfillOmission.UNKNOWN_OUTCOME
         index = bisect_left(self._past.edits, fire, key=lambda edit: edit.since)
         old_job = self._past.edits[index - 1].job if index else None
         if old_job is not None and old_job.shadow:
