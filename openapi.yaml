@@ -6161,8 +6161,8 @@ components:
       description: 'A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within
         24 hours, to any server, it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status,
         and the same run, backfill, link or silence. It shows them and the job as they are now, without warnings. A request that is refused
-        or changes nothing does not use up its key. Each caller and each signed link has its own keys, and keeps the newest 50,000. Routes
-        that don''t list this header ignore it.'
+        or a dry run does not use up its key. Each caller and each signed link has its own keys, and keeps the newest 50,000. Routes that
+        don''t list this header ignore it.'
       schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[ -~]+$'}
     IfMatch:
       name: If-Match
@@ -6575,8 +6575,9 @@ components:
         catchup:
           type: object
           properties:
-            window: {type: string, nullable: true, description: 'How late a fire may start before it is missed. This doesn''t limit retries
-                or queued runs. The default is half the time to the next fire, from 1 minute to 12 hours. One-time jobs get the 12 hours.'}
+            window: {type: string, nullable: true, description: 'How late a fire may start before it is missed. Retries and queued runs
+                only wait this long for a blackout to end. The default is half the time to the next fire, from 1 minute to 12 hours. One-time
+                jobs get the 12 hours.'}
             policy:
               type: string
               enum: [all, latest, none, null]
@@ -6821,8 +6822,9 @@ components:
         catchup:
           type: object
           properties:
-            window: {type: string, nullable: true, description: 'How late a fire may start before it is missed. This doesn''t limit retries
-                or queued runs. The default is half the time to the next fire, from 1 minute to 12 hours. One-time jobs get the 12 hours.'}
+            window: {type: string, nullable: true, description: 'How late a fire may start before it is missed. Retries and queued runs
+                only wait this long for a blackout to end. The default is half the time to the next fire, from 1 minute to 12 hours. One-time
+                jobs get the 12 hours.'}
             policy:
               type: string
               enum: [all, latest, none, null]
@@ -8069,6 +8071,8 @@ components:
             failed: {type: integer, description: 'It ran without success, and the backfill only wants fires that did not run.'}
             in_flight: {type: integer}
             excluded: {type: integer, description: A calendar or a blackout excludes its time.}
+            unknown_outcome: {type: integer, description: 'It may have run between a backup and its restore, and the backfill only wants
+                fires that did not run.'}
             undecided: {type: integer, description: The leader has not decided it yet.}
             forgotten: {type: integer, description: 'It was decided, but its record is no longer kept, so it may have run.'}
             shadow: {type: integer, description: 'The job was a shadow, so another scheduler may have run it.'}

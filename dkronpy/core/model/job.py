@@ -67,7 +67,7 @@ class Concurrency(StrEnum):
     ALLOW = "allow"
     """Start the new run at once. This is the only policy that lets runs of a job overlap."""
     FORBID = "forbid"
-    """Skip the new run with the reason `overlap`. As an exception, a scheduled run waits for a backfill's run."""
+    """Skip the new run with the reason `overlap`. A scheduled run waits instead if that run is late or a backfill's."""
     QUEUE_ONE = "queue_one"
     """Start the new run when the earlier one has ended. While it waits, further runs are skipped."""
     QUEUE_NEWEST = "queue_newest"
@@ -114,8 +114,8 @@ class Catchup(Document, frozen=True, gc=False, omit_defaults=True):
     """How late a fire may run, and which of the late fires do."""
 
     window: Seconds | None = None
-    """How late a fire may start before it is missed. This doesn't limit retries or queued runs. The default is half
-    the time to the next fire, from 1 minute to 12 hours. One-time jobs get the 12 hours."""
+    """How late a fire may start before it is missed. Retries and queued runs only wait this long for a blackout to
+    end. The default is half the time to the next fire, from 1 minute to 12 hours. One-time jobs get the 12 hours."""
     policy: Annotated[CatchupPolicy, CHOICE] = CatchupPolicy.ALL
     """Which late fires run. A delay of up to a second counts as on time."""
 

@@ -54,13 +54,15 @@ async def restore(
     overwrite: bool,
     progress: Callable[[int], None],
     paused_at: TimeNs | None = None,
+    unknown_until: TimeNs = 0,
     cipher: SecretCipher = _NO_KEYS,
     without_key: bool = False,
     replaced: Store | None = None,
     finish: Callable[[], Awaitable[None]] | None = None,
 ) -> int:
     """Restore everything, and return the number of lines written. `progress` gets the number so far. With `paused_at`,
-    scheduling is paused from that time on, instead of by the backup's own pause, so that nothing starts. `replaced` is
+    scheduling is paused from that time on, instead of by the backup's own pause, so that nothing starts. What was due
+    up to `unknown_until` may have run since the backup, and doesn't start. `replaced` is
     the cluster's previous store, if the caller has set that aside. `finish` is called before servers may start.
 
     Raises BackupError, NoKeyError, StoreError or HistoryError. After the latter two, the target may contain a part of
@@ -89,6 +91,8 @@ async def restore(
     await _put_all(store, credentials)
     await _make_empty(store, history, keys, {keys.restore_marker, *credentials})
     line_count = len(credentials) + await _write_history(path, history, keys, progress)
+    if unknown_until and (value := values.get(keys.cursor())) is not None:
+        values[keys.cursor()] = encode(replace(keys.cursor.decode(value), restored=unknown_until))
     if paused_at is not None:
         values.pop(keys.pause(), None)
         pause = Pause(paused_at, reason="restored from a backup", by="dkron restore", restored=True)
