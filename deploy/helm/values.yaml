@@ -72,6 +72,8 @@ agents:
   # Your own service account. Without it, the chart creates one if `rbac` names a namespace.
   serviceAccountName: ""
   env:
+    # A pod can't tell a restart from the end of its machine. Without this, runs wait for machines that are gone.
+    DKRON_LEAVE_ON_STOP: "true"
     DKRON_LOG_FORMAT: json
     DKRON_TAG: role=worker
   resources:

@@ -81,6 +81,7 @@ spec:
           env:
             - name: DKRON_NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - {name: "DKRON_LEAVE_ON_STOP", value: "true"}
             - {name: "DKRON_LOG_FORMAT", value: "json"}
             - {name: "DKRON_TAG", value: "role=worker"}
           volumeMounts:

@@ -1,10 +1,11 @@
 """An agent that only dials out: it has a key of its own instead of the cluster's, and listens on no port."""
 
+import asyncio
 import logging
 from contextlib import AsyncExitStack
 
 from dkronpy.agent import startup
-from dkronpy.agent.agent import Agent, BackgroundTask
+from dkronpy.agent.agent import Agent
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.config.settings import JOIN_TOKEN_FILE
 from dkronpy.cluster.dialling.identity import enrol, is_enrolled, load_identity
@@ -13,6 +14,7 @@ from dkronpy.cluster.node.local_status import LocalStatus
 from dkronpy.cluster.rpc.join_token import JoinError, JoinToken
 from dkronpy.core.model.faults import StartError
 from dkronpy.core.model.nodes.enrolment import DEFAULT_TAGS, select_announced
+from dkronpy.util.tasks import cancel_and_wait, start_critical_task
 
 log = logging.getLogger(__name__)
 
@@ -61,6 +63,7 @@ class DiallingAgent(Agent):
     def __post_init__(self) -> None:
         super().__post_init__()
         self._announced: dict[str, str] = {}
+        self._node.output_window.expect_slow_line()
 
     async def _open_network(self, stack: AsyncExitStack) -> None:
         data_dir = self.settings.data_dir
@@ -72,10 +75,17 @@ class DiallingAgent(Agent):
                 lambda: self._announced,
                 self._diagnostics.report,
                 self._admit_leader,
+                self._stop.set,
             )
 
-    def _list_background_tasks(self) -> list[BackgroundTask]:
-        return [*super()._list_background_tasks(), self._link.run]
+    async def _work(self, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
+        linking = start_critical_task(group, self._link.run(), "the link to the leader", may_end=self._stop.is_set)
+        await super()._work(group, listeners)
+        await cancel_and_wait(linking)
+
+    async def _say_goodbye(self) -> None:
+        if self.settings.leave_on_stop:
+            await self._link.leave()
 
     def _publish_tags(self) -> None:
         if (announced := select_announced(self._build_tags())) != self._announced:

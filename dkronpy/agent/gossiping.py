@@ -41,7 +41,7 @@ class GossipingAgent(Agent):
     def __post_init__(self) -> None:
         super().__post_init__()
         settings = self.settings
-        self._leaving = False
+        self._leaving = settings.leave_on_stop
         self._known_members: Sequence[Member] = ()
         self._known_nodes: Sequence[Member] = ()
         gossip_settings = GossipSettings(

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 
 from dkronpy.agent.server.audit_archive import AuditArchive
 from dkronpy.agent.zones import ClusterZoneKeeper
+from dkronpy.cluster.dialling.certificates import ServerCertificates
+from dkronpy.cluster.dialling.health import agent_checks, describe_former_certificate
 from dkronpy.cluster.election.clocks import PeerClocks
 from dkronpy.cluster.replication.server import Replication
 from dkronpy.core.model.faults import HealthCheck, NodeCheck
@@ -31,6 +33,7 @@ class ServerRisks:
     zone: ClusterZoneKeeper
     clocks: PeerClocks
     history_limit: TotalLimit
+    certificates: ServerCertificates
 
     def checks(self) -> list[HealthCheck]:
         """Return the health checks of the server and its features. Each has the titles of its alarm: for one server,
@@ -97,6 +100,7 @@ class ServerRisks:
                 resolved_text="{of} has the cluster's time zone",
                 max_separate_alarms=1,
             ),
+            *agent_checks(self.host.catalog, self.certificates.list_strangers),
             *(check for feature in self.host.features for check in feature.checks),
         ]
 
@@ -110,6 +114,7 @@ class ServerRisks:
             *self._missing_key_warnings(),
             *self._find_missing(),
             *self.zone.warnings(),
+            *describe_former_certificate(self.host.catalog),
             *(warning for feature in self.host.features for warning in feature.warnings()),
         ]
 

@@ -5,6 +5,7 @@ import random
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AsyncExitStack
+from functools import partial
 from typing import Any
 
 from aiohttp import web
@@ -21,7 +22,8 @@ from dkronpy.api.base.client_address import client_address
 from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.api.base.services import ApiCluster, Services
 from dkronpy.api.cluster.join_grants import JoinGranter
-from dkronpy.cluster.dialling.directory import AgentDirectory, keep_revocations
+from dkronpy.cluster.dialling.certificates import ServerCertificates
+from dkronpy.cluster.dialling.directory import REVOCATIONS_FILE, AgentDirectory, keep_revocations
 from dkronpy.cluster.dialling.gateway import AgentGateway
 from dkronpy.cluster.dialling.hub import AgentHub
 from dkronpy.cluster.election import election
@@ -80,6 +82,7 @@ class Server:
             self.leader,
             lambda request: client_address(request, context.settings()),
         )
+        self._certificates = ServerCertificates(storage.catalog, lambda: context.settings().data_dir)
         steady = context.reachability.with_steady_status
         gauges = ClusterGauges(self.is_leader, self.mirror, lambda: steady(nodes()), self._node_offsets, time.time_ns)
         metrics.registry.register(gauges)
@@ -110,7 +113,7 @@ class Server:
             targets=lambda: self.add_limits(self._list_targets()),
             leader=self.leader,
             is_leader=self.is_leader,
-            is_scheduling_held=lambda: bool(self._suspension.reason),
+            is_scheduling_held=self._is_held,
             resign=self._resign,
             waiting=self._waiting,
             checks=diagnostics.checks,
@@ -132,6 +135,7 @@ class Server:
             self._zone,
             self._clock.offsets,
             storage.history_limit,
+            self._certificates,
         )
         diagnostics.add_server(self.faults, risks.warnings, risks.checks())
 
@@ -197,6 +201,9 @@ class Server:
 
     # ---- leading
 
+    def _is_held(self) -> bool:
+        return bool(self._suspension.reason)
+
     def _why_cannot_lead(self) -> str | None:
         replication = None if self.replication is None else self.replication.why_unfit_to_lead()
         return self.mirror.fault or self._clock.fault() or replication or self._find_feature_blocker()
@@ -233,9 +240,8 @@ class Server:
         store = None if self.replication is None else self.replication.context.membership.store_id
 
         async def serve_agents(sessions: NodeSessions, clocks: NodeClocks) -> None:
-            await self.gateway.lead(
-                AgentHub(resources.catalog, context.settings, context.nodes, sessions, clocks, store)
-            )
+            hub = partial(AgentHub, resources.catalog, self._certificates, context.settings, context.nodes)
+            await self.gateway.lead(hub(self._is_held, epoch, store, sessions, clocks))
 
         keys = context.gossip.keys
         self._term = LeaderTerm(
@@ -308,7 +314,7 @@ class Server:
         )
 
     async def _keep_revocations(self) -> None:
-        await keep_revocations(self._storage.catalog, self._context.settings().data_dir / "revoked-nodes.json")
+        await keep_revocations(self._storage.catalog, self._context.settings().data_dir / REVOCATIONS_FILE)
 
     def background_tasks(self) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         """Return the tasks that run until the server stops, whether it leads or not."""

@@ -56,7 +56,7 @@ class RevokedNodeSchema(msgspec.Struct, frozen=True):
 
     node: str
     token: str
-    """The name of the join token that has enrolled it, which has ended too."""
+    """The name of the join token that has enrolled it, which has ended too. Empty if that is unknown."""
     secrets: list[str]
     """The names of the secrets that it was ever sent."""
     hidden_options: list[str]
@@ -73,14 +73,15 @@ class ServerRoutes(ContextResource, tag="cluster"):
     async def remove_node(self, request: Request, name: PathText) -> None:
         """Remove a node that is gone for good. It counts as left, and a server is removed from an embedded store.
 
-        An agent that dials out is revoked. Any other node still has the cluster's key, and can join again.
+        The key of an agent that dials out stops working, but not the token of its fleet. Any other node still
+        has the cluster's key, and can join again.
 
         node: The node's name."""
         member = next((member for member in self._cluster.members() if member.name == name), None)
         if member is not None and member.status is MemberStatus.ALIVE:
             raise HttpError(409, f"{name} counts as alive: stop it first; if it has just failed, try again in 10 s")
-        if member is not None and member.dials_out:
-            await self._revoke(name, by=author_of(request))
+        is_enrolled = member is None or member.dials_out
+        if is_enrolled and await self._catalog.enrolments.revoke(name, by=author_of(request), is_retired=True):
             return
         if member is None and name not in [each.name for each in self._cluster.store_members()[0].seats]:
             raise HttpError(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
@@ -100,13 +101,12 @@ class ServerRoutes(ContextResource, tag="cluster"):
         if peer is not None and not self._catalog.enrolments.find(name):
             fix = "cut it off, change the key with dkron keyring, and then change all secrets"
             raise HttpError(409, f"{name} has the cluster's key, which can't be revoked for one node: {fix}")
-        return await self._revoke(name, by=author_of(request))
-
-    async def _revoke(self, name: str, *, by: str) -> RevokedNodeSchema:
+        by = author_of(request)
         enrolment = await self._catalog.enrolments.revoke(name, by=by)
         if enrolment is None:
             raise HttpError(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
-        await self._catalog.tokens.revoke(enrolment.token, by=by)
+        if enrolment.token:
+            await self._catalog.tokens.revoke(enrolment.token, by=by)
         options = [secret.strip("()") for secret in enrolment.secrets if secret.startswith("(")]
         secrets = [secret for secret in enrolment.secrets if not secret.startswith("(")]
         return RevokedNodeSchema(name, enrolment.token, secrets, options)

@@ -45,7 +45,10 @@ def add_commands(commands: CommandParser) -> None:
     status = commands.add_command(
         "status", show_status, "show the leader, the server's health, alarms, pauses, silences and flapping jobs"
     )
-    status.details = "Exits with 1 if the server is not healthy, and with 4 if there is no leader."
+    status.details = (
+        "Exits with 1 if the server is not healthy or, without --wait, while agents that dial out are locked out. "
+        "Exits with 4 if there is no leader."
+    )
     status.examples = ["dkron status --api http://10.0.0.1:8080", "dkron status --wait && dkron apply jobs.yml"]
     add_flag(status, "--wait", "wait up to a minute for a server that is still starting")
     add_flag(status, "--local", "show whether this machine's node has joined and can be reached; needs no server")
@@ -77,6 +80,8 @@ def add_commands(commands: CommandParser) -> None:
 
 
 def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
+    from dkronpy.core.model.faults import LOCKED_OUT_ALARM  # slow to load
+
     if arguments.local:
         return _show_local_nodes(context, wait=arguments.wait)
     try:
@@ -94,6 +99,12 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
     alarms, warnings = _fetch_alarms_and_warnings(context, health)
     silences, flapping = _fetch_silences_and_flapping(context)
     drained = _fetch_drained_nodes(context)
+    code = ExitCode.OK if healthy else ExitCode.FAILED
+    # `/health` can't say this, because a load balancer would take out every server.
+    if LOCKED_OUT_ALARM in health.get("alarms", ()):
+        healthy = False
+        issues.append("agents that dial out can't get runs")
+        code = code if arguments.wait else ExitCode.FAILED
     if not healthy:
         verdict = Detail("Health", f"unhealthy: {'; '.join(issues)}", "red")
     elif alarms or warnings:
@@ -123,9 +134,7 @@ def show_status(context: CommandContext, arguments: Namespace) -> ExitCode:
         Detail("Flapping", ", ".join(flapping), "yellow"),
         *describe_silences(silences, context.now),
     )
-    if not leader:
-        return ExitCode.UNREACHABLE
-    return ExitCode.OK if healthy else ExitCode.FAILED
+    return code if leader else ExitCode.UNREACHABLE
 
 
 def _show_local_nodes(context: CommandContext, *, wait: bool) -> ExitCode:

@@ -51,6 +51,7 @@ def add_commands_to(cluster: CommandParser) -> None:
     add_pairs(join, "--tag", "a tag of the agent", "NAME=VALUE")
     join.add_argument("--url", default="", help="where the agent reaches a server (default: public-url, or RPC ports)")
     add_flag(join, "--gossip", "give the agent the cluster's key and let it gossip, instead of dialling out")
+    add_flag(join, "--own", "let a standby have agents of its own, instead of those of the other cluster")
     join.add_argument(
         "--service",
         action=BooleanOptionalAction,
@@ -93,6 +94,7 @@ def print_join_command(context: CommandContext, arguments: Namespace) -> None:
         node=arguments.node,
         tags=dict(arguments.tag),
         url=arguments.url,
+        own=arguments.own,
     )
     if choice:  # only now, so that no job changes if there is no line
         context.note_lines([*_describe_outcome(choice, _apply_choice(context, choice)), ""])

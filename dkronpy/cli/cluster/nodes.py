@@ -76,7 +76,8 @@ def undrain_node(context: CommandContext, arguments: Namespace) -> None:
 
 def revoke_node(context: CommandContext, arguments: Namespace) -> None:
     revoked = context.client.revoke_node(arguments.node)
-    lines = [f"The key of {revoked['node']} and the join token {revoked['token']} are revoked."]
+    token = f" and the join token {revoked['token']} are" if revoked["token"] else " is"
+    lines = [f"The key of {revoked['node']}{token} revoked."]
     if revoked["secrets"]:
         lines += ["It has received these secrets, so change them:", *(f"  {name}" for name in revoked["secrets"])]
     else:

@@ -37,8 +37,9 @@ def add_commands(commands: CommandParser) -> None:
 
     remove = cluster.add_command("remove", remove_named_node, "remove a dead node")
     remove.details = (
-        "You don't need this if a new server replaces the dead one under the same name. An agent that dials out is "
-        "revoked. Any other node keeps the cluster's key, and can join again until you change that key."
+        "You don't need this if a new server replaces the dead one under the same name. An agent that dials out "
+        "loses its key, but its fleet's join token goes on working. Any other node keeps the cluster's key, "
+        "and can join again until you change that key."
     )
     remove.examples = ["dkron cluster remove n3"]
     remove.add_argument("node", metavar="NODE")

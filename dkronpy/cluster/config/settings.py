@@ -308,6 +308,10 @@ class Settings(SignInSettings, NotificationSettings):
         values.duration(MIN_LOST_AFTER_NS),
         _cluster_info("DURATION", "how long a node may be unreachable before its runs count as lost; at least 10s"),
     ] = 2 * MINUTE
+    leave_on_stop: Annotated[
+        Switch,
+        _cluster_info("", "leave the cluster when this agent is stopped, so that no run waits for it until it returns"),
+    ] = False
     standby_of: Annotated[
         tuple[str, ...],
         values.web_addresses,
@@ -568,6 +572,8 @@ class Settings(SignInSettings, NotificationSettings):
     def _conflicts(self) -> Iterator[str]:
         if self.join_token and (unwanted := self._gossip_settings):
             yield f"join-token is for an agent without the cluster key and gossip: remove {', '.join(unwanted)}"
+        if self.leave_on_stop and self.server:
+            yield "leave-on-stop is for agents: remove it, and retire a server with dkron leave"
         if self.advertise_addr.is_unspecified:
             fix = "add --advertise-addr with an address of this machine"
             yield f"advertise-addr {self.advertise_addr}: other nodes can't reach that: {fix}"

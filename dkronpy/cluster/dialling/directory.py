@@ -19,6 +19,7 @@ from dkronpy.util.periodic import run_periodically
 
 log = logging.getLogger(__name__)
 
+REVOCATIONS_FILE: Final = "revoked-nodes.json"
 _SYNC_INTERVAL_SECONDS: Final = 1.0
 
 
@@ -63,7 +64,7 @@ async def keep_revocations(catalog: Catalog, file: Path) -> None:
     """Copy the revocations to a file of this server, and write them back whenever the store lacks them, as after a
     restore. Runs until cancelled."""
     enrolments = catalog.enrolments
-    saved = _read_revocations(file)
+    saved = read_revocations(file)
     enrolments.remember(saved)
 
     async def synchronize() -> None:
@@ -77,7 +78,7 @@ async def keep_revocations(catalog: Catalog, file: Path) -> None:
     await run_periodically(synchronize, _SYNC_INTERVAL_SECONDS, retry_on=(OSError, StoreError), warning=warning)
 
 
-def _read_revocations(file: Path) -> dict[str, Revocation]:
+def read_revocations(file: Path) -> dict[str, Revocation]:
     try:
         return msgspec.json.decode(file.read_bytes(), type=dict[str, Revocation]) if file.exists() else {}
     except (OSError, msgspec.DecodeError) as error:

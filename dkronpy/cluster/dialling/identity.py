@@ -15,7 +15,16 @@ import msgspec
 
 from dkronpy.cluster.config.settings import IDENTITY_FILE
 from dkronpy.cluster.dialling.messages import Denial, Enrolled, EnrolmentRequest
-from dkronpy.cluster.dialling.tunnel import MAX_CHUNK_BYTES, Tunnel, close_socket, fingerprint, new_context
+from dkronpy.cluster.dialling.proxy import TunnellingConnector
+from dkronpy.cluster.dialling.tunnel import (
+    FOREIGN_SERVER_MESSAGE,
+    MAX_CHUNK_BYTES,
+    Tunnel,
+    close_socket,
+    fingerprint,
+    format_server_name,
+    new_context,
+)
 from dkronpy.cluster.rpc.app import AGENTS_PATH
 from dkronpy.cluster.rpc.channel import ChannelError
 from dkronpy.cluster.rpc.join_token import JoinError, JoinToken
@@ -39,13 +48,20 @@ class Identity(msgspec.Struct, frozen=True):
     servers: bytes
     urls: list[str]
     learned_urls: list[str] = []
+    starts: list[str] = []
+    """See `Greeting`."""
+    certificate: str = ""
+    """The node's certificate, once it was replaced. It is here so that it changes together with `servers`."""
 
     def save(self, data_dir: Path) -> None:
         replace_file(data_dir / IDENTITY_FILE, json.dumps(msgspec.to_builtins(self)))
 
     def build_context(self, data_dir: Path) -> ssl.SSLContext:
+        certificate_file, key_file = _key_files(data_dir, self.token)
+        if self.certificate not in ("", certificate_file.read_text()):
+            replace_file(certificate_file, self.certificate)
         context = new_context(server=False)
-        context.load_cert_chain(*_key_files(data_dir, self.token))
+        context.load_cert_chain(certificate_file, key_file)
         return context
 
 
@@ -74,30 +90,41 @@ def load_identity(data_dir: Path) -> Identity:
 
 @asynccontextmanager
 async def open_tunnel(
-    session: aiohttp.ClientSession, url: str, context: ssl.SSLContext, servers: bytes
+    session: aiohttp.ClientSession, url: str, context: ssl.SSLContext, servers: bytes, node: str = ""
 ) -> AsyncGenerator[Tunnel]:
     """Connect to the leader whose certificate has the fingerprint `servers`. Raises CONNECTION_ERRORS."""
     async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
         # The outer certificate is a proxy's, which may be of a private authority. Nothing depends on it.
         socket = await session.ws_connect(url + AGENTS_PATH, ssl=False, max_msg_size=MAX_CHUNK_BYTES)
     try:
-        tunnel = Tunnel(socket, context)
+        tunnel = Tunnel(socket, context, format_server_name(servers, node))
         if fingerprint(await tunnel.shake_hands() or b"") != servers:
-            raise ChannelError("it is not a server of the cluster that has issued the join token")
+            raise ChannelError(FOREIGN_SERVER_MESSAGE)
         yield tunnel
     finally:
         await close_socket(socket)
 
 
 def open_outbound_session() -> aiohttp.ClientSession:
-    return aiohttp.ClientSession(connector=aiohttp.TCPConnector(use_dns_cache=False), middlewares=[proxy_middleware])
+    connector = TunnellingConnector(use_dns_cache=False, force_close=True)
+    return aiohttp.ClientSession(connector=connector, middlewares=[proxy_middleware])
 
 
 def describe_failure(url: str, error: Exception) -> str:
     if isinstance(error, aiohttp.WSServerHandshakeError):
         advice = "it has no leader" if error.status == 503 else f"a proxy must pass WebSockets to {AGENTS_PATH}"
         return f"{url} answers with status {error.status}: {advice}"
+    if isinstance(error, aiohttp.ClientHttpProxyError):
+        return f"{url}: the proxy answers CONNECT with status {error.status}: {_advise_on_proxy(error.status)}"
     return f"{url}: {explain_proxy_error(error) or str(error) or 'no answer'}"
+
+
+def _advise_on_proxy(status: int) -> str:
+    if status == 407:
+        return "check the login in http_proxy or https_proxy"
+    if status == 403:
+        return "allow this host and port there, or get a token with an https URL on port 443"
+    return "if the host needs no proxy, add it to no_proxy"
 
 
 def take_turns(preferred: str, urls: Sequence[str]) -> Iterator[str]:
@@ -122,6 +149,7 @@ async def enrol(data_dir: Path, token: JoinToken, node: str, tags: Mapping[str, 
     # An agent that has gossiped has the cluster's key on its disk. One of another cluster would reject this leader.
     if (data_dir / "gossip").exists():
         shutil.rmtree(data_dir / "gossip")
+    (data_dir / "cluster.id").unlink(missing_ok=True)
     if not is_enrolled(data_dir) or load_identity(data_dir).servers != token.servers:
         (data_dir / "spool" / "epoch").unlink(missing_ok=True)
     identity = Identity(answer.node, token.name, token.servers, token.addresses)

@@ -2,7 +2,8 @@
 
 A connection begins with `EnrolmentRequest` or `Greeting`. The answer is `Enrolled`, `Welcome` or `Denial`."""
 
-from typing import Final
+from enum import StrEnum
+from typing import Annotated, Final
 
 import msgspec
 
@@ -31,10 +32,29 @@ class Greeting(msgspec.Struct, frozen=True, tag="greeting"):
     """The first message of an agent with a certificate. The leader only keeps the tags that describe its software."""
 
     tags: dict[str, str]
+    starts: list[Annotated[str, msgspec.Meta(max_length=32)]] = []
+    """A random id for each of the agent's latest starts, the current one last. Two copies of a disk go on with
+    different ones, which tells a copy from a restart."""
+    is_leaving: bool = False
+
+
+class Reaction(StrEnum):
+    """What a refused agent does."""
+
+    WAIT = "wait"
+    RETRY = "retry"
+    """It tries again soon."""
+    FORGET_STARTS = "forget"
+    """It is a copy. It waits, and no longer passes for a restart of the original."""
+    STOP = "stop"
 
 
 class Denial(msgspec.Struct, frozen=True, tag="denial"):
+    """`urls` are those of the cluster that is in charge instead."""
+
     reason: str
+    reaction: Reaction = Reaction.WAIT
+    urls: list[str] = []
 
 
 class StatusRequest(msgspec.Struct, frozen=True, tag="probe", array_like=True):
@@ -49,6 +69,10 @@ class Welcome(msgspec.Struct, frozen=True, tag="welcome"):
     urls: list[str]
     tags: dict[str, str]
     probe: StatusRequest
+    servers: bytes = b""
+    """The fingerprint of the servers' new certificate, if the agent has come with a former one."""
+    certificate: str = ""
+    """The agent's certificate that goes with it."""
 
 
 class StatusReport(msgspec.Struct, frozen=True, tag="status", array_like=True):

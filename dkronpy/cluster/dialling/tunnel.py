@@ -1,8 +1,10 @@
 """Runs TLS inside a WebSocket. A reverse proxy ends the outer TLS, so that can't tell the two ends who the other is."""
 
 import asyncio
+import base64
 import hashlib
 import ssl
+import textwrap
 from contextlib import suppress
 from typing import Any, Final
 
@@ -10,16 +12,23 @@ import msgspec
 from aiohttp import WSMessage, WSMsgType
 
 from dkronpy.cluster.rpc.channel import ChannelError, HandshakeSecret, RpcChannel, Socket
+from dkronpy.core.model.nodes.member import NODE_NAME_PATTERN
 
 CHUNK_BYTES: Final = 16_384
 """WebSocket messages are this small, so that a slow link keeps showing signs of life."""
 MAX_CHUNK_BYTES: Final = 2 * CHUNK_BYTES
 SILENCE_SECONDS: Final = 12.0
 """Both ends send something every few seconds. A link that is silent for this long has died."""
+FOREIGN_SERVER_MESSAGE: Final = (
+    "it is not a server of the cluster that has issued the join token, or it was restored from an older backup"
+)
 _MAX_OPENING_BYTES: Final = 1 << 16
 _MAX_MESSAGE_BYTES: Final = 32 << 20
 _CLOSE_TIMEOUT_SECONDS: Final = 1.0
 _LENGTH_BYTES: Final = 4
+_MAX_LABEL_CHARS: Final = 63
+_FINGERPRINT_BYTES: Final = 32
+_MAX_HINTED_NAME_CHARS: Final = 100
 
 
 def new_context(*, server: bool) -> ssl.SSLContext:
@@ -36,6 +45,23 @@ def new_context(*, server: bool) -> ssl.SSLContext:
 def fingerprint(certificate: bytes) -> bytes:
     """Return the fingerprint of a certificate in DER."""
     return hashlib.sha256(certificate).digest()
+
+
+def format_server_name(servers: bytes, node: str) -> str:
+    """Return the host name (SNI) by which an agent says which certificate it expects, and who it claims to be."""
+    text = base64.b32encode(servers + node[:_MAX_HINTED_NAME_CHARS].encode()).decode().rstrip("=")
+    return ".".join(textwrap.wrap(text, _MAX_LABEL_CHARS))
+
+
+def parse_server_name(name: str) -> tuple[str, str]:
+    """Return the fingerprint in hex, and the node. Each is empty if it is missing or invalid."""
+    text = name.replace(".", "")
+    try:
+        data = base64.b32decode(text + "=" * (-len(text) % 8), casefold=True)
+    except ValueError:
+        return "", ""
+    node = data[_FINGERPRINT_BYTES:].decode(errors="replace")
+    return data[:_FINGERPRINT_BYTES].hex(), node if NODE_NAME_PATTERN.fullmatch(node) else ""
 
 
 async def close_socket(socket: Socket) -> None:
@@ -59,13 +85,17 @@ async def receive_chunk(socket: Socket) -> bytes:
 class Tunnel:
     """Carries messages, each preceded by its length. Its methods raise ChannelError and ConnectionError."""
 
-    def __init__(self, socket: Socket, context: ssl.SSLContext) -> None:
+    def __init__(self, socket: Socket, context: ssl.SSLContext, server_name: str | None = None) -> None:
         self._socket = socket
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._is_server = context.protocol is ssl.PROTOCOL_TLS_SERVER
-        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=self._is_server)
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, self._is_server, server_name)
         self._max_message_bytes = _MAX_OPENING_BYTES
+
+    @property
+    def context(self) -> ssl.SSLContext:
+        return self._tls.context
 
     async def shake_hands(self) -> bytes | None:
         """Return the peer's certificate in DER, if it has one. The peer has proved that it has the key."""
@@ -77,6 +107,8 @@ class Tunnel:
                 self._incoming.write(await receive_chunk(self._socket))
             except ssl.SSLError as error:
                 await self._flush()  # tells the peer
+                if error.reason == "TLSV1_UNRECOGNIZED_NAME":
+                    raise ChannelError(FOREIGN_SERVER_MESSAGE) from error
                 raise ChannelError(f"TLS has failed: {error.reason}") from error
             else:
                 await self._flush()

@@ -4,12 +4,14 @@ The runner, the process that starts jobs, keeps both on disk. Once the leader ha
 history, this module acknowledges the execution to the runner, which then deletes its copy."""
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from dkronpy.cluster.node.execution_report import ExecutionReport, without_tail
 from dkronpy.cluster.node.output_queue import OutputQueue
+from dkronpy.cluster.node.output_window import OutputWindow
 from dkronpy.cluster.node.runner_client import RunnerClient
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ToLeader
@@ -23,12 +25,10 @@ SKIP_INTERVAL_SECONDS = 1.0
 """A running job that outruns its output limit sends its newest output this often, because the next replaces it."""
 MAX_PARTS_IN_FLIGHT = 64
 """One part of every execution at once could overwhelm the channel and the leader."""
-MAX_OUTPUT_BYTES_IN_FLIGHT = 4_000_000
-"""This fills two writes to the history. More would only delay the results that queue behind it on the leader."""
 MAX_BACKLOG_BYTES_IN_FLIGHT = 64 << 20
 """The backlog consists of the results from before the session. More of them follow as the history stores them."""
-MAX_BACKLOG_OUTPUT_BYTES = 8 << 20
-"""Results of the backlog include about this much output in total. The rest is sent in parts."""
+BACKLOG_OUTPUT_WINDOWS = 2
+"""Results of the backlog include this many times the output that may be in flight. The rest is sent in parts."""
 _RESULT_OVERHEAD_BYTES = 1000
 ACK_BATCH_DELAY_SECONDS = 0.2
 FINAL_ACK_TIMEOUT_SECONDS = 2.0
@@ -46,6 +46,8 @@ class ExecutionReporter:
         self.executions: dict[ExecutionKey, ExecutionReport] = {}
         self._parts_in_flight: dict[ExecutionKey, int] = {}
         """The size of each part of an output that was sent, but is not stored yet."""
+        self._sent_at: dict[ExecutionKey, float] = {}
+        self.window = OutputWindow()
         self._output_queue = OutputQueue()
         self._backlog: deque[ExecutionKey] = deque()
         self._backlog_in_flight: dict[ExecutionKey, int] = {}
@@ -71,10 +73,12 @@ class ExecutionReporter:
     def resend_results(self) -> None:
         """Forget what was in flight in the previous session, and begin to send all results again."""
         self._parts_in_flight.clear()
+        self._sent_at.clear()
+        self.window.reset()
         self._output_queue = OutputQueue()
         self._backlog_in_flight.clear()
         self._backlog_bytes_in_flight = 0
-        self._backlog_output_budget = MAX_BACKLOG_OUTPUT_BYTES
+        self._backlog_output_budget = BACKLOG_OUTPUT_WINDOWS * self.window.size
         for execution in self.executions.values():
             execution.sent = execution.stored
         self._backlog = deque(key for key, execution in self.executions.items() if execution.ended is not None)
@@ -117,7 +121,7 @@ class ExecutionReporter:
         if isinstance(event, ExecutionEnded):
             execution.ended = event
             execution.size = event.size
-            self.send(execution.take_result())
+            self.send(without_tail(event) if self.window.is_congested else execution.take_result())
         else:
             execution.size = max(execution.size, event.size)
         if execution.can_send:
@@ -128,7 +132,7 @@ class ExecutionReporter:
         """Send the next parts of the queued executions, while the leader has room for them."""
         parts = self._parts_in_flight
         while self._output_queue and self._has_session():
-            if len(parts) >= MAX_PARTS_IN_FLIGHT or sum(parts.values()) >= MAX_OUTPUT_BYTES_IN_FLIGHT:
+            if len(parts) >= MAX_PARTS_IN_FLIGHT or not self.window.has_room(sum(parts.values())):
                 return
             key = self._output_queue.pop()
             if (execution := self.executions.get(key)) is not None and execution.can_send:
@@ -147,10 +151,12 @@ class ExecutionReporter:
         else:
             # The head of a long output goes first, because the leader's answer says how much of the rest it needs.
             is_head = offset < MAX_HEAD_BYTES and execution.size > offset + OUTPUT_PART_BYTES
-            start, data = self.runner().read(key, offset, MAX_HEAD_BYTES if is_head else OUTPUT_PART_BYTES)
+            size = min(MAX_HEAD_BYTES if is_head else OUTPUT_PART_BYTES, self.window.size // 2)
+            start, data = self.runner().read(key, offset, size)
         if data:
             execution.sent = start + len(data)
             self._parts_in_flight[key] = len(data)
+            self._sent_at[key] = time.monotonic()
             self.send(messages.OutputPart(key, start, data, self._output_queue.ended_count))
         elif ended is not None:
             # The runner couldn't keep the rest, for example on a full disk. The result says so.
@@ -166,8 +172,8 @@ class ExecutionReporter:
     def on_output_stored(self, key: ExecutionKey, offset: int, limit: int = 0) -> None:
         execution = self.executions.get(key)
         # Leaders before 0.4.0 answer a repeated result with the offset 0, although a part may still be in flight.
-        if execution is None or offset >= execution.sent:
-            self._parts_in_flight.pop(key, None)
+        if key in self._parts_in_flight and (execution is None or offset >= execution.sent):
+            self.window.on_part_stored(self._parts_in_flight.pop(key), time.monotonic() - self._sent_at.pop(key))
         if execution is not None:
             execution.limit = limit
             execution.stored = max(execution.stored, offset)

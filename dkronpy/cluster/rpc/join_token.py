@@ -16,7 +16,7 @@ import msgspec
 from dkronpy.cluster.rpc.channel import AuthenticationError, ChannelError
 from dkronpy.cluster.rpc.dialer import Dialer, open_session, rpc_timeout
 from dkronpy.cluster.rpc.endpoint import RpcEndpoint
-from dkronpy.core.model.nodes.member import NODE_NAME_PATTERN, Member
+from dkronpy.core.model.nodes.member import NODE_NAME_PATTERN, Member, MemberStatus
 
 if TYPE_CHECKING:
     from dkronpy.cluster.rpc.certificates import RpcTls
@@ -73,8 +73,9 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
 
 
 def list_server_urls(public_url: str, members: Iterable[Member]) -> list[str]:
-    """Return where agents can dial in."""
-    servers = (member for member in members if member.is_server and member.is_alive and "rpc_addr" in member.tags)
+    """Return where agents can dial in. That includes servers that are down, because they may come back."""
+    expected = (member for member in members if member.status in (MemberStatus.ALIVE, MemberStatus.FAILED))
+    servers = (member for member in expected if member.is_server and "rpc_addr" in member.tags)
     return [*filter(None, [public_url]), *sorted(f"http://{server.tags['rpc_addr']}" for server in servers)]
 
 

@@ -5,6 +5,7 @@ A check finds faults of a node or of the cluster. A fault that lasts becomes an 
 import enum
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Final
 
 import msgspec
 
@@ -12,6 +13,7 @@ from dkronpy.core.values.units import TimeNs
 
 type Faults = Mapping[str, Sequence[str]]
 """Messages about current faults, by part of the node."""
+LOCKED_OUT_ALARM: Final = "locked-out"
 
 
 class StartError(Exception):

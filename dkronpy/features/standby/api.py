@@ -7,6 +7,7 @@ from typing import Annotated, Final
 
 import msgspec
 from aiohttp.web import Request, Response
+from msgspec.structs import replace
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import MediaTypes
@@ -18,6 +19,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.values.units import MINUTE, format_duration
+from dkronpy.features.standby.agents import SharedAgents
 from dkronpy.features.standby.model import Pairing, Promotion, SyncRequest
 from dkronpy.features.standby.responder import SyncResponder
 from dkronpy.features.standby.store import PairingWriter, pairing_of
@@ -52,6 +54,7 @@ class StandbySchema(msgspec.Struct, frozen=True):
 class StandbyRoutes(ContextResource, tag="cluster"):
     _pairings: PairingWriter
     _responder: SyncResponder
+    _agents: SharedAgents
 
     @property
     def _own_pairing(self) -> Pairing:
@@ -113,7 +116,10 @@ class StandbyRoutes(ContextResource, tag="cluster"):
             raise retry_later("its leader has yet to find out whether it stands by")
         # If the other cluster has taken over, this one has to stand by before it responds.
         await self._pairings.step_down_if_needed(sync_request.stance)
-        return respond(request, self._responder.respond(self._own_pairing, sync_request, self._now()))
+        await self._agents.meet(sync_request.agents)
+        response = self._responder.respond(self._own_pairing, sync_request, self._now())
+        records = None if response.more else self._agents.offer(sync_request.agents)
+        return respond(request, replace(response, agents=self._agents.summarize(), agent_records=records))
 
     def _has_just_stopped(self) -> bool:
         """Return whether the leader may still be loading the jobs for its role as a standby. The other cluster needs

@@ -40,7 +40,7 @@ class StandbyFeature(Feature):
         self.tasks = [self._replicator.run]
 
     def routes(self, context: ApiContext) -> Iterable[Resource]:
-        yield StandbyRoutes(context, self.pairings, SyncResponder(self._host.mirror))
+        yield StandbyRoutes(context, self.pairings, SyncResponder(self._host.mirror), self._replicator.agents)
 
     async def close(self) -> None:
         await self._replicator.close()

@@ -8,11 +8,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from msgspec.structs import replace
+
 from dkronpy.cluster.config import Settings
 from dkronpy.cluster.election.claims import LeadershipLostError
+from dkronpy.cluster.rpc.join_token import list_server_urls
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.standby import rules
+from dkronpy.features.standby.agents import SharedAgents
 from dkronpy.features.standby.copier import RecordCopier
 from dkronpy.features.standby.hold import PeerUpdates
 from dkronpy.features.standby.model import Pairing, SyncRequest, SyncResponse, must_step_down
@@ -50,6 +54,7 @@ class StandbyReplicator:
     def __post_init__(self) -> None:
         self._mirror = self._catalog.mirror
         self.peer_updates = PeerUpdates(self._copier.states)
+        self.agents = SharedAgents(self._catalog, lambda: list_server_urls(self._settings.public_url, self._nodes()))
         self._partner = PeerClusterClient(self._settings.standby_of, self._settings.standby_token)
         self._downtime = rules.PeerDowntime()
         self._role_since: TimeNs = 0
@@ -94,6 +99,7 @@ class StandbyReplicator:
     def _start_over(self) -> None:
         self._downtime = rules.PeerDowntime()
         self._copier.revision = 0
+        self.agents.start_over()
 
     async def _sync(self, stored: Versioned[Pairing]) -> bool:
         """Sync once. Return false if another sync should follow at once. Raises StoreError and JobError."""
@@ -102,8 +108,11 @@ class StandbyReplicator:
         if pairing.since != self._role_since:
             self._role_since = pairing.since
             self._copier.revision = 0
+            self.agents.start_over()
         status = rules.status_to_send(pairing, now())
-        request = self._copier.next_request(status) if pairing.standby else SyncRequest(status)
+        request = SyncRequest(status)
+        if pairing.standby:
+            request = replace(self._copier.next_request(status), agents=self.agents.summarize())
         response = await self._partner.exchange(request)
         if isinstance(response, SyncResponse):
             response = rules.find_mismatch(pairing, response.stance) or response
@@ -123,7 +132,7 @@ class StandbyReplicator:
             await self._pairings.replace(stored, rules.apply_partial_copy(pairing))
             return False
         else:
-            missing = (*copied.missing, *await self._check_placement())
+            missing = (*copied.missing, *await self.agents.follow(response, stored), *await self._check_placement())
             new = rules.apply_response(pairing, response, copied._replace(missing=missing), now())
         if not await self._pairings.replace(stored, new):
             return False

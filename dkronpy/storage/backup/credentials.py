@@ -11,7 +11,11 @@ from dkronpy.storage.store.contract import Store, list_pages
 
 
 def credential_kinds(keys: Keys) -> tuple[AnyKind, ...]:
-    return keys.token, keys.user, keys.link, keys.ping, keys.enrolment, keys.revocation
+    return keys.token, keys.user, keys.link, keys.ping, *_machine_kinds(keys)
+
+
+def _machine_kinds(keys: Keys) -> tuple[AnyKind, ...]:
+    return keys.enrolment, keys.revocation, keys.authority
 
 
 async def read_values(store: Store, keys: Keys, kinds: Iterable[AnyKind]) -> dict[str, bytes]:
@@ -53,14 +57,15 @@ def merge_credentials(keys: Keys, saved: Mapping[str, bytes], current: Mapping[s
     for key, value in saved.items():
         if (kind := kinds.get(keys.split(key)[0])) is None:
             continue
-        if kind in (keys.enrolment, keys.revocation):
+        if kind in _machine_kinds(keys):
             merged[key] = value
         elif (other := known.get(identity(key))) is not None:
             merged[key] = other if _progress(kind.decode(other)) > _progress(kind.decode(value)) else value
         elif kind is keys.ping:  # A ping URL can't be revoked, so it has only gone with its job.
             merged[key] = value
-    # Machines are no part of a rollback: each keeps its key, its list of secrets, and its revocation.
-    of_machines = keys.enrolment.name, keys.revocation.name
+    # Machines are no part of a rollback: each keeps its key, its list of secrets, and its revocation. Those that
+    # have seen a newer certificate of the servers would refuse the backup's.
+    of_machines = {kind.name for kind in _machine_kinds(keys)}
     return merged | {key: value for key, value in current.items() if keys.split(key)[0] in of_machines}
 
 

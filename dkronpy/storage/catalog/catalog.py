@@ -11,6 +11,7 @@ from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.catalog.recent_edits import RecentEdits
 from dkronpy.storage.catalog.writers.accounts import RoleWriter, TokenWriter, WebSessionWriter
 from dkronpy.storage.catalog.writers.audit import Archive, ArchivedStore, Auditor
+from dkronpy.storage.catalog.writers.authorities import AuthorityWriter
 from dkronpy.storage.catalog.writers.backfills import BackfillWriter
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.catalog.writers.controls import (
@@ -19,7 +20,7 @@ from dkronpy.storage.catalog.writers.controls import (
     ControlWriter,
     ExecutorDescriptionWriter,
 )
-from dkronpy.storage.catalog.writers.enrolments import AuthorityWriter, EnrolmentWriter
+from dkronpy.storage.catalog.writers.enrolments import EnrolmentWriter
 from dkronpy.storage.catalog.writers.external_runs import ExternalRunWriter
 from dkronpy.storage.catalog.writers.idempotency import IdempotencyRecords
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter

@@ -86,7 +86,7 @@ def run_on(server: Agent, node: str, command: str, job: str = "", **config: str)
 
 
 def test_an_agent_works_without_a_port_or_the_key_until_it_is_revoked(shared, make_branch, tmp_path) -> None:
-    line = dkron(shared, "cluster", "join-command", "--agent", "--node=shop", "--tag=role=shop", "--untagged=all")
+    line = dkron(shared, "cluster", "join-command", "--agent", "--node=shop", "--tag=role=shop")
     (token,) = (word for word in line.split() if word.startswith("dkron_join_"))
     branch = make_branch(f"--join-token={token}")
     branch.launch()

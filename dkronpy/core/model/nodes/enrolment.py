@@ -1,7 +1,9 @@
 """The records of agents that only dial out. Such an agent has a key of its own instead of the cluster's, and runs no
 gossip. So the store says who it is, and the leader notes there whether it is connected."""
 
-from collections.abc import Mapping
+import base64
+import hashlib
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -19,17 +21,35 @@ from dkronpy.core.values.units import DAY, TimeNs
 
 MAX_ABSENCE_NS: Final = 4 * DAY
 """A machine that is off for a long weekend is still expected back. After that, it counts as left until it returns."""
-_REVOKED_SHOWN_NS: Final = DAY
+ENDED_KEPT_NS: Final = 30 * DAY
+"""The enrolment of a machine that has left or was revoked is kept for this long. That outlasts every join token."""
+_ENDED_SHOWN_NS: Final = DAY
 _MAX_ANNOUNCED_CHARS: Final = 512
 _ANNOUNCED_TAGS: Final = ("version", "dkron_version", PROTOCOL_TAG, EXECUTORS_TAG, CGROUP_TAG)
 DEFAULT_TAGS: Final = {"role": "dkron", "region": "global", "dc": "dc1"}
 
 
-class Authority(msgspec.Struct, frozen=True, gc=False):
+class Authority(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The certificate by which agents know the servers, in PEM. Its encrypted key also signs the agents' ones."""
 
     certificate: str
     sealed: str
+    is_exposed: bool = False
+    """Whether a former key of the cluster has encrypted it, so that it has to be replaced."""
+    replaced: TimeNs = 0
+    first: str = ""
+    """The id of the certificate with which its line of replacements began, unless that is its own."""
+    partner_urls: tuple[str, ...] = ()
+    """The addresses of the other cluster of a standby pair, if the two share their agents."""
+
+    @property
+    def id(self) -> str:
+        """The certificate's fingerprint in hex."""
+        return hashlib.sha256(base64.b64decode(self.certificate.split("-----")[2])).hexdigest()
+
+    @property
+    def lineage(self) -> str:
+        return self.first or self.id
 
 
 class Presence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -40,10 +60,15 @@ class Presence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The tags that describe its software."""
     faults: dict[str, list[str]] = {}
     away_since: TimeNs = 0
+    refusal: str = ""
+    """Why the machine got no session when it last came."""
+    copy_at: str = ""
+    """The address of a second machine that dials in with the same key."""
 
 
 class Enrolment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """An agent's public `key` in hex, and the `tags` of the `token` that has enrolled it."""
+    """An agent's public `key` in hex, and the `tags` of the `token` that has enrolled it. The key is empty for a
+    machine that is locked out, because the store has lost its enrolment."""
 
     key: str
     token: str
@@ -52,6 +77,20 @@ class Enrolment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     presence: Presence = Presence()
     secrets: tuple[str, ...] = ()
     """The names of the secrets that it was ever sent. Hidden options of executors are in parentheses."""
+    trusts: str = ""
+    """The id of the servers' certificate that it expects, if that is known."""
+    start: str = ""
+    """The random id of the agent's process that was last admitted. Agents of 0.5.0 have none."""
+    takeovers: int = 0
+    """How often another copy of its disk has taken over."""
+    epoch_offset: int = 0
+    """It is told epochs that are this much higher, because it has seen those of another store."""
+    left: TimeNs = 0
+    """When it left the cluster. It returns with its next start."""
+
+    def is_other_disk(self, starts: Sequence[str]) -> bool:
+        """Return whether a machine whose disk lists these starts is not the one that was last admitted."""
+        return bool(self.start and starts) and self.start not in starts
 
 
 class Revocation(msgspec.Struct, frozen=True, gc=False):
@@ -60,10 +99,17 @@ class Revocation(msgspec.Struct, frozen=True, gc=False):
 
     since: TimeNs
     by: str
+    is_retired: bool = False
+    """Whether the machine was only removed. The token of its fleet then goes on working, also for its name."""
 
 
 def is_revoked(since: TimeNs, revocation: Revocation | None) -> bool:
     return revocation is not None and since <= revocation.since
+
+
+def find_end(enrolment: Enrolment, revocation: Revocation | None) -> TimeNs:
+    """Return when a machine was revoked or has left, or else 0."""
+    return revocation.since if revocation and is_revoked(enrolment.since, revocation) else enrolment.left
 
 
 def select_announced(tags: Mapping[str, str]) -> dict[str, str]:
@@ -76,10 +122,10 @@ def is_reserved_tag(name: str) -> bool:
 
 
 def to_member(name: str, enrolment: Enrolment, revocation: Revocation | None, now: TimeNs) -> Member | None:
-    """Return the agent as a member of the cluster, or None if it was revoked long ago."""
+    """Return the agent as a member of the cluster, or None if it has ended long ago."""
     presence = enrolment.presence
-    if revocation is not None and is_revoked(enrolment.since, revocation):
-        if now - revocation.since > _REVOKED_SHOWN_NS:
+    if ended := find_end(enrolment, revocation):
+        if now - ended > _ENDED_SHOWN_NS:
             return None
         status = MemberStatus.LEFT
     elif not presence.away_since:

@@ -150,6 +150,10 @@ class EncryptedRecords[Record: EncryptedRecord](NamedRecords[Record]):
     def _decrypt(self, name: str, ciphertext: str) -> bytes:
         return self._cipher.decrypt(self.secret_name_format.format(name), ciphertext)
 
+    def _resealed(self, record: Record, sealed: str) -> Record:
+        """Return the record with its secret encrypted by a new key."""
+        return replace(cast("Any", record), sealed=sealed)
+
     def _is_private(self, name: str, record: Record) -> bool:
         return self._cipher.is_private(self.secret_name_format.format(name), record.sealed)
 
@@ -170,7 +174,7 @@ class EncryptedRecords[Record: EncryptedRecord](NamedRecords[Record]):
             if old is None or not self._is_outdated(name, old) or (only_private and not self._is_private(name, old)):
                 return old
             try:
-                return replace(cast("Any", old), sealed=self._encrypt(name, self._decrypt(name, old.sealed)))
+                return self._resealed(old, self._encrypt(name, self._decrypt(name, old.sealed)))
             except NoKeyError:
                 return old
 

@@ -889,6 +889,7 @@ def test_kinds():
         "allow-unauthenticated",
         "allow-unencrypted",
         "rpc-tls-optional",
+        "leave-on-stop",
         "metrics-addr-jobs",
         "metrics-dsari-names",
     }

@@ -4,7 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from dkronpy.cluster.node.reporter import MAX_OUTPUT_BYTES_IN_FLIGHT, MAX_PARTS_IN_FLIGHT, ExecutionReporter
+from dkronpy.cluster.node.output_window import MAX_BYTES
+from dkronpy.cluster.node.reporter import MAX_PARTS_IN_FLIGHT, ExecutionReporter
 from dkronpy.core.model.nodes.messages import ExecutionEnded, OutputGrew, OutputPart
 from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 
@@ -35,9 +36,7 @@ class BusyNode:
             self.reporter.on_output_stored(part.key, part.offset + len(part.data))
 
 
-@pytest.mark.parametrize(
-    ("size", "window"), [(10, MAX_PARTS_IN_FLIGHT), (200_000, MAX_OUTPUT_BYTES_IN_FLIGHT // 200_000)]
-)
+@pytest.mark.parametrize(("size", "window"), [(10, MAX_PARTS_IN_FLIGHT), (200_000, MAX_BYTES // 200_000)])
 def test_a_backlog_is_sent_as_fast_as_it_is_stored(size, window):
     node = BusyNode(200, size)
     for waiting in reversed(range(200 - window)):
