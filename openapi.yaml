@@ -3587,6 +3587,8 @@ paths:
                   description: The tags of the agents that dial out. They can't set others.
                 url: {type: string, nullable: true, description: 'Where they reach a server''s API or RPC port. Default: `public-url`,
                     and the RPC ports.'}
+                own: {type: boolean, nullable: true, default: false, description: Lets a standby have agents of its own. Those of the
+                    other cluster then no longer follow a switch.}
               additionalProperties: false
       responses:
         '200':
@@ -3930,7 +3932,8 @@ paths:
       x-needs: admin
       tags: [cluster]
       summary: Remove a node that is gone for good. It counts as left, and a server is removed from an embedded store.
-      description: An agent that dials out is revoked. Any other node still has the cluster's key, and can join again.
+      description: The key of an agent that dials out stops working, but not the token of its fleet. Any other node still has the cluster's
+        key, and can join again.
       parameters:
       - {$ref: '#/components/parameters/Node'}
       responses:
@@ -10073,7 +10076,7 @@ components:
       required: [node, token, secrets, hidden_options]
       properties:
         node: {type: string}
-        token: {type: string, description: 'The name of the join token that has enrolled it, which has ended too.'}
+        token: {type: string, description: 'The name of the join token that has enrolled it, which has ended too. Empty if that is unknown.'}
         secrets:
           type: array
           items: {type: string}

@@ -866,10 +866,12 @@ class AsyncClient:
         node: str = "",
         tags: Mapping[str, str] | None = None,
         url: str = "",
+        own: bool = False,
     ) -> shapes.JoinCommand:
         """Return how to start another node, or to install it as a `service`, with a join token that works for `ttl`,
-        such as `1h`. Without `gossip`, an `agent` only dials out, to `url`, and gets the name `node` and the `tags`."""
-        optional = {"ttl": ttl, "gossip": gossip, "node": node, "tags": dict(tags or {}), "url": url}
+        such as `1h`. Without `gossip`, an `agent` only dials out, to `url`, and gets the name `node` and the `tags`.
+        With `own`, a standby gives up the agents of the other cluster."""
+        optional = {"ttl": ttl, "gossip": gossip, "node": node, "tags": dict(tags or {}), "url": url, "own": own}
         body = {"agent": agent, "service": service, **{name: value for name, value in optional.items() if value}}
         return await self._request("POST", "/v1/join-command", body=body)
 

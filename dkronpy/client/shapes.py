@@ -1195,7 +1195,7 @@ class RevokedNode(TypedDict):
 
     node: str
     token: str
-    """The name of the join token that has enrolled it, which has ended too."""
+    """The name of the join token that has enrolled it, which has ended too. Empty if that is unknown."""
     secrets: list[str]
     """The names of the secrets that it was ever sent."""
     hidden_options: list[str]

@@ -8,7 +8,6 @@ import secrets
 import shlex
 import shutil
 import socket
-import ssl
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -35,7 +34,6 @@ from dkronpy.cluster.config.settings import (
 )
 from dkronpy.cluster.config.values import parse_web_address
 from dkronpy.cluster.dialling.authority import create_authority
-from dkronpy.cluster.dialling.tunnel import fingerprint
 from dkronpy.cluster.replication.etcd.versions import INSTALL_ADVICE
 from dkronpy.cluster.rpc.join_token import (
     AGENT_NAME_PREFIX,
@@ -72,6 +70,7 @@ class JoinSpec(Document, frozen=True):
     node: str = ""
     tags: dict[str, str] = msgspec.field(default_factory=dict[str, str])
     url: str = ""
+    own: bool = False
 
     @property
     def has_terms(self) -> bool:
@@ -151,6 +150,7 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         node: The name of the agent that dials out. Default: any number of machines, each with an unused name.
         tags: The tags of the agents that dial out. They can't set others.
         url: Where they reach a server's API or RPC port. Default: `public-url`, and the RPC ports.
+        own: Lets a standby have agents of its own. Those of the other cluster then no longer follow a switch.
         ttl: How long the token works, at most `7d`. Default: `1h`.
         200: The command line, and what else the node needs."""
         settings = self._settings()
@@ -197,9 +197,10 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         if not settings.encrypt:
             raise HttpError(409, "agents can only dial in if the cluster has a key: start the servers with --encrypt")
         servers = _living_servers(nodes_of(self._cluster))
+        await self._check_shared_agents(spec, by=by)
         try:
             is_in_use = bool(self._catalog.enrolments.list_valid())
-            certificate = await self._catalog.authority.ensure(create_authority, is_in_use=is_in_use, by=by)
+            authority = await self._catalog.authority.ensure(create_authority, is_in_use=is_in_use, by=by)
         except NoKeyError:
             fix = "add it with dkron keyring install, or revoke all agents that dial out"
             raise HttpError(409, f"the servers' certificate needs a former key of the cluster: {fix}") from None
@@ -209,9 +210,19 @@ class JoiningRoutes(ContextResource, tag="cluster"):
         draft = TokenRecord(digest, (), 0, by, self._now() + spec.ttl, node=spec.node, tags=spec.tags)
         record = await self._catalog.tokens.add(name, draft)
         urls = [parse_web_address(spec.url)] if spec.url else list_server_urls(settings.public_url, servers)
-        token = JoinToken(name, secret, urls, fingerprint(ssl.PEM_cert_to_DER_cert(certificate)), spec.node)
+        token = JoinToken(name, secret, urls, bytes.fromhex(authority.id), spec.node)
         notes = [_describe_token(name, record), f"The machine needs no open port. It must reach {' or '.join(urls)}."]
         return ["--join-token", token.to_text(), *_SettingFlags(settings, _RESTRICTIONS).arguments], notes
+
+    async def _check_shared_agents(self, spec: JoinSpec, *, by: str) -> None:
+        """A standby can't both copy the other cluster's agents and enrol its own."""
+        current = self._catalog.authority.current
+        if current is None or not current.partner_urls or not any(hooks.is_held() for hooks in self._context.hooks):
+            return
+        if not spec.own:
+            fix = "ask that one for the token, or add --own to give up its agents and enrol others here"
+            raise HttpError(409, f"this cluster stands by, and shares the agents of the other one: {fix}")
+        await self._catalog.authority.start_over(create_authority, by=by)
 
     async def _find_primary_key(self) -> str:
         """Return the key with which the nodes encrypt, which need not be the configured one; "" if there is none."""

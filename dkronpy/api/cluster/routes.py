@@ -194,8 +194,12 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         409: The node is not running, or does not answer."""
         own = member.name == self._settings().node_name
         if member.dials_out:
-            fix = "stop its agent, or end its access with dkron node revoke"
-            raise responses.HttpError(409, f"{member.name} only dials out: {fix}")
+            enrolment = self._catalog.enrolments.find(member.name)
+            if enrolment is None or (enrolment.presence.address and not enrolment.start):
+                fix = "stop its agent, and use dkron cluster remove"
+                raise responses.HttpError(409, f"{member.name} has no valid key, or it or the leader runs 0.5.0: {fix}")
+            await self._catalog.enrolments.note_leave(member.name, by=author_of(request))
+            return self._describe(member)
         if not (own or (member.is_alive and "rpc_addr" in member.tags)):
             fix = "if it is gone, use dkron cluster remove"
             raise responses.HttpError(409, f"{member.name} is not a running node: {fix}")

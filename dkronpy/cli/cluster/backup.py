@@ -165,6 +165,7 @@ async def _with_member_storage[T](context: CommandContext, settings: Settings, w
 
 def run_restore(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.agent.features import FEATURE_KINDS
+    from dkronpy.agent.restore_access import describe_revived, find_revived, list_credentials
     from dkronpy.agent.restore_checks import find_missing_references, find_undecryptable, needs_key
     from dkronpy.agent.restore_gap import find_unknown_fires
     from dkronpy.agent.restore_losses import predict_restore_losses
@@ -182,6 +183,7 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
     path, settings = _parse_arguments("restore", [word for word in arguments.words if word not in flags])
     keys = Keys(settings.keyspace, FEATURE_KINDS)
     key_hint = f"put the backup's key at {key_file_of(path)}, or pass the old cluster's --encrypt"
+    revived: dict[str, list[str]] = {}
 
     def load_server_keys() -> tuple[bytes, ...]:
         return *load_store_key(settings.data_dir, create=False), *_load_cluster_keys(settings)
@@ -203,6 +205,7 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
         if not allow_loss and (losses := predict_restore_losses(read_backup(path), history, keys)):
             fix = f"Name a database with --history, here and on the servers, or use {_ALLOW_LOSS_FLAG}."
             raise CommandError("nothing was restored: a history in the store is too short", notes=[*losses, fix])
+        valid = await list_credentials(replaced or store, keys, settings.data_dir)
         with ProgressLine("lines restored:") as progress:
             line_count = await restore(
                 path,
@@ -218,6 +221,7 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
                 replaced=replaced,
                 finish=install_key,
             )
+        revived.update(find_revived(valid, await list_credentials(store, keys, settings.data_dir)))
         undecryptable = await find_undecryptable(store, keys, load_server_keys())
         warnings = await find_missing_references(store, keys, settings)
         return line_count, undecryptable, warnings, [] if catch_up else await find_unknown_fires(store, keys)
@@ -250,8 +254,9 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
         "unreadable": undecryptable,
         "warnings": warnings,
         "unknown_outcome": unknown,
+        "valid_again": revived,
     }
-    context.output.print_result(result, message)
+    context.output.print_result(result, "\n".join([message, *describe_revived(revived)]))
     for warning in warnings:
         context.warn(f"warning: {warning}")
     if undecryptable:

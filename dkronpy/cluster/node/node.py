@@ -28,7 +28,7 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Attach, ToLeader, ToNode
 from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.options.options import PluginDescription
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.runner.crash_report import read_cause
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.util.backoff import Backoff
@@ -78,6 +78,7 @@ class Node:
         self._lease_end = 0
         self._reporter = ExecutionReporter(self._send, lambda: self._send_to_leader is not None, lambda: self._client)
         self._executions = self._reporter.executions  # The reporter never replaces this dictionary.
+        self.output_window = self._reporter.window
         self._archives = ArchiveRequests(self._send)
         self._files = FileTransfers(spool_dir, self._archives, self._reporter.on_event)
         self._dispatches = DispatchQueue(name, self._reporter, self._has_lease, now, trigger_dir, self._files.download)
@@ -282,6 +283,7 @@ class Node:
             case messages.LeaseGrant(at):
                 # The lease counts from the time of the request, so a delayed grant can't extend it.
                 self._lease_end = max(self._lease_end, at + messages.START_LEASE_NS)
+                self.output_window.on_lease((self._monotonic() - at) / SECOND)
             case messages.DispatchBatch(spool, dispatches):
                 for dispatch in dispatches:
                     if spool != self.spool:

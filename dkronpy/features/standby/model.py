@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.job_state import EarlyFires, JobState, StandbyResults
+from dkronpy.core.model.nodes.enrolment import Authority, Enrolment
 from dkronpy.core.model.records import Cursor
 from dkronpy.core.values.units import TimeNs
 
@@ -108,6 +109,21 @@ class PairingStatus(msgspec.Struct, frozen=True, gc=False):
         return cls(pairing.id, pairing.other, not pairing.standby, pairing.turn, pairing.copied)
 
 
+class AgentSummary(msgspec.Struct, frozen=True, gc=False):
+    """What a cluster says about its agents that dial out. Two clusters share them if their certificates have the same
+    `lineage`. `copied` is the digest of the records that a standby has."""
+
+    lineage: str
+    urls: list[str]
+    copied: str
+
+
+class AgentRecords(msgspec.Struct, frozen=True, gc=False):
+    digest: str
+    authorities: dict[str, Authority]
+    enrolments: dict[str, Enrolment]
+
+
 class SyncRequest(msgspec.Struct, frozen=True, gc=False):
     """A leader's request to the other cluster. `stance` is the sender's status. It asks for the records that changed
     `after` this revision of the other store: 0 means all records, and None means no records."""
@@ -119,6 +135,7 @@ class SyncRequest(msgspec.Struct, frozen=True, gc=False):
     resume_after: int = 0
     """How far the sender got before a sync failed. It asks for all records then, because the other store may have been
     restored. A server that can rule that out continues after this revision instead."""
+    agents: AgentSummary | None = None
 
 
 class BackfillCancellation(msgspec.Struct, frozen=True, gc=False):
@@ -158,6 +175,8 @@ class SyncResponse(msgspec.Struct, frozen=True, gc=False):
     """Backfills that are cancelled in a standby, and have yet to end."""
     catch_up: Cursor | None = None
     """The sender's whole cursor, if it is catching up on triggers, or on the period that begins at `decided`."""
+    agents: AgentSummary | None = None
+    agent_records: AgentRecords | None = None
 
 
 class DeletionMarker(msgspec.Struct, frozen=True, gc=False):

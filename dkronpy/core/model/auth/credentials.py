@@ -63,6 +63,9 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Whether the token is for new nodes. Each token of the API has a role."""
         return not self.roles
 
+    def works(self, now: TimeNs) -> bool:
+        return not (self.revoked or self.is_expired(now))
+
     def has_role(self, role: str) -> bool:
         return role in self.roles and not self.revoked
 
