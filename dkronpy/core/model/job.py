@@ -1,7 +1,6 @@
 """A job's definition, and its validation. What changes with every run is in `job_state.py`.
 
-Dkron and dsari are the schedulers whose jobs dkronpy accepts. To add a field, add it to `Job` with its type, default
-and description, then run `.ci/shapes.py`, which copies the descriptions to the API reference."""
+Dkron and dsari are the schedulers whose jobs dkronpy accepts. `docs/develop/extending.md` says how to add a field."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator

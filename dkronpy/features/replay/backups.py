@@ -6,17 +6,18 @@ from typing import Any
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.records import Cursor
+from dkronpy.core.model.records import ClusterSettings, Cursor
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay import recording
-from dkronpy.features.replay.recording import ClusterRecording, RecordedJob
+from dkronpy.features.replay.recording import ClusterRecording, RecordedJob, StoredDocuments
 from dkronpy.features.standby.kinds import PAIRING
 from dkronpy.storage.backup.file import BackupExecution, BackupHeader, BackupLine, BackupValue
 from dkronpy.storage.catalog.keys import Keys
 
 _NEEDED_RECORD_KINDS = frozenset(
     {"timezone", "jobs", "edits", "states", "runs", "cursor", "calendars", "groups", "pause", "standby", "activity"}
+    | {"roles", "settings", "executors"}
 )
 
 
@@ -60,7 +61,14 @@ def read_recording_from_backup(lines: Iterable[BackupLine], source: str, start: 
     since = 0 if pairing is None else recording.scheduling_since(pairing.since, standby=pairing.is_dormant)
     pauses = recording.collect_pauses(stored["activity"].values(), stored["pause"].get(None))
     zone = stored["timezone"].get(None)
-    return ClusterRecording(source, version, jobs, stored["calendars"], stored["groups"], pauses, since, zone=zone)
+    documents = StoredDocuments(
+        [job.to_document() for job in stored["jobs"].values()],
+        [role.to_document() for role in stored["roles"].values()],
+        stored["settings"].get(None, ClusterSettings()).env,
+        [*stored["executors"].values()],
+    )
+    calendars, groups = stored["calendars"], stored["groups"]
+    return ClusterRecording(source, version, jobs, calendars, groups, pauses, since, zone=zone, documents=documents)
 
 
 def _decided_until(cursor: Cursor, definitions: Sequence[Job], state: JobState) -> TimeNs:

@@ -1,8 +1,11 @@
 """Implements `dkron replay`, a test before an upgrade. It runs this release's scheduler over a past period of a
-cluster, and shows where its decisions differ from the recorded ones."""
+cluster, and shows where its decisions differ from the recorded ones. It also names what this release's rules refuse."""
 
 from argparse import Namespace
 from collections import Counter
+from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -19,6 +22,10 @@ if TYPE_CHECKING:
 
 _MAX_DIFFERENCES_PER_JOB_AND_TOPIC: Final = 5
 _MAX_LISTED_JOBS: Final = 3
+_HEADINGS_BY_EFFECT: Final = {
+    "broken": "These don't work in this release, so fix them before the upgrade:",
+    "refused": "These keep working, but are refused in a new job, or when you change that field:",
+}
 _DIFFERENCES_LISTING: Final = Listing(
     Column("TIME", lambda row: format_time(row["at"]), keep_whole=True),
     Column("JOB", "job", min_width=12),
@@ -31,11 +38,12 @@ _DIFFERENCES_LISTING: Final = Listing(
 
 def add_commands(commands: CommandParser) -> None:
     command = commands.add_command(
-        "replay", show_replay, "check whether this release would have scheduled past runs differently"
+        "replay", show_replay, "check what this release would refuse, or would have scheduled differently"
     )
     command.details = (
         "Before an upgrade, run this command from the new release against the old cluster or its backup. "
-        "It changes nothing. The exit code is 1 if a decision would differ.\n"
+        "It changes nothing. The exit code is 1 if a decision would differ, or if a stored job, a role or the "
+        "cluster's settings would not work.\n"
         f"A TIME is {TIME_FORMATS_HELP}."
     )
     command.examples = [
@@ -57,6 +65,7 @@ def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.core.values.times import parse_rfc3339
     from dkronpy.features.replay.findings import NEVER_CHECKED_TEXT
     from dkronpy.features.replay.period import replay
+    from dkronpy.features.replay.rules import Effect, check_documents
 
     with as_usage_error():
         start = parse_rfc3339(arguments.start)
@@ -70,6 +79,7 @@ def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
         raise CommandError(f"{recording.source} has no job {unknown[0]!r}", ExitCode.NOT_FOUND)
     names = [name for name in recording.jobs if not arguments.jobs or name in arguments.jobs]
     findings = replay(recording, names, start, end, arguments.timezone)
+    violations = check_documents(recording.documents, arguments.jobs)
     result = {
         "from": arguments.start,
         "to": arguments.end,
@@ -80,9 +90,11 @@ def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
         "jobs": len(names),
         **_serialize_findings(findings),
         "never_checked": NEVER_CHECKED_TEXT,
+        "violations": [violation._asdict() for violation in violations],
     }
     _print_result(context, result)
-    return ExitCode.FAILED if findings.deviations else ExitCode.OK
+    is_broken = any(violation.effect is Effect.BROKEN for violation in violations)
+    return ExitCode.FAILED if findings.deviations or is_broken else ExitCode.OK
 
 
 def _read_recording(context: CommandContext, arguments: Namespace, start: TimeNs) -> ClusterRecording:
@@ -139,11 +151,22 @@ def _print_result(context: CommandContext, result: dict[str, Any]) -> None:
         "Not checked:",
         *(f"  {_describe_gap(gap)}: {gap['message']}" for gap in result["not_checked"]),
         f"  always: {result['never_checked']}",
+        *_describe_violations(result["violations"]),
     ]
     if differences and pretty:
         output.print_line()
     for line in lines:
         context.remark(line)
+
+
+def _describe_violations(violations: list[dict[str, Any]]) -> Iterator[str]:
+    from dkronpy.features.replay.rules import RuleViolation
+
+    if not violations:
+        yield "Its rules accept everything that was read."
+    for effect, rows in groupby(violations, itemgetter("effect")):
+        yield _HEADINGS_BY_EFFECT[effect]
+        yield from (f"  {RuleViolation(**row).describe()}" for row in rows)
 
 
 def _limit_differences(differences: list[dict[str, str]]) -> list[dict[str, str]]:

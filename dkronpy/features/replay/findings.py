@@ -43,6 +43,7 @@ class RecordingGap(StrEnum):
     FORGOTTEN = "forgotten"
     UNDECIDED = "undecided"
     REQUEST = "request"
+    APPROVAL = "approval"
     SAMPLED = "sampled"
     ELSEWHERE = "elsewhere"
     UNREADABLE = "unreadable"
@@ -64,13 +65,14 @@ GAP_MESSAGES: Final = {
     "because the history may have dropped them",
     RecordingGap.UNDECIDED: "the newest fires and results are not recorded yet",
     RecordingGap.REQUEST: "runs were cancelled, or belong to a backfill, a rerun or a branch started by hand",
+    RecordingGap.APPROVAL: "the outcome depends on whether and when somebody approved the run",
     RecordingGap.SAMPLED: "the outcome depends on how many runs of unrelated parents were waiting at an earlier step",
     RecordingGap.ELSEWHERE: "the job runs elsewhere",
     RecordingGap.UNREADABLE: "this release can't read a definition as the API shows it: replay a backup",
 }
 NEVER_CHECKED_TEXT: Final = (
     "the choice of nodes, when a server led, deleted jobs, what shadows would have done, how runs are ended, what "
-    "executors do, and notifications"
+    "executors do, the nodes' own settings and files, and notifications"
 )
 
 

@@ -101,10 +101,13 @@ class OutcomeCheck:
         dequeued = (run for run in runs if run.waited and run.left_queue != END_OF_TIME_NS)
         moments += [(run.left_queue, self._check_dequeue, run) for run in dequeued]
         for at, check, run in sorted(moments, key=lambda moment: moment[0]):
-            if at <= self._recording.observed_until:
-                check(self._recording.jobs[run.first.job], run)
+            record = self._recording.jobs[run.first.job]
+            if at > self._recording.observed_until:
+                self._findings.add_unchecked(RecordingGap.UNDECIDED, record.name, 0)
+            elif any(job.approval for job in record.possible_definitions(run.first.fire, at)):
+                self._findings.add_unchecked(RecordingGap.APPROVAL, record.name)
             else:
-                self._findings.add_unchecked(RecordingGap.UNDECIDED, run.first.job, 0)
+                check(record, run)
 
     # ---- whether a fire or trigger runs
 

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -20,6 +20,7 @@ from dkronpy.core.model.job import CUTOVER_CATCHUP_WINDOW_NS, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.scheduler_state import SWEEP_THRESHOLD_NS
 from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.planner.timing.exclusions import Exclusions
@@ -177,6 +178,15 @@ def definitions_since_creation(edits: Sequence[Job | None]) -> list[Job]:
 # ---- The cluster.
 
 
+class StoredDocuments(NamedTuple):
+    """The current jobs, roles and cluster's variables as users write them, and the executors that the cluster knows."""
+
+    jobs: Sequence[dict[str, Any]] = ()
+    roles: Sequence[dict[str, Any]] = ()
+    env: Mapping[str, str] = {}
+    executors: Sequence[PluginDescription] = ()
+
+
 @dataclass(frozen=True)
 class ClusterRecording:
     """What is known about a cluster. `source` names it in messages.
@@ -196,6 +206,7 @@ class ClusterRecording:
     unreadable: Sequence[str] = ()
     """The jobs whose definitions could not be read."""
     zone: ClusterZone | None = None
+    documents: StoredDocuments = field(default_factory=StoredDocuments)
 
     @cached_property
     def exclusions(self) -> Exclusions:

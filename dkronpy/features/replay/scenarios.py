@@ -25,7 +25,7 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.values.units import TimeNs
 
 SCENARIO_NODE: Final = "node"
-"""The one node of every scenario. It has every executor, and the jobs have no tags."""
+"""The one node of every scenario. It has every executor, and the jobs have no tags and need no approval."""
 _MAX_BATCH_RECORDS: Final = 200
 _SINGLE_DECISION_RECORDS: Final = 12
 """This limit leaves room for a decision or two, so that an overdue fire doesn't bring all later fires with it."""
@@ -95,7 +95,10 @@ class ReplayScenario:
 
     def _build_state(self, fire: TimeNs | None) -> SchedulerState:
         """Return a scheduler state in which the job's fires from `fire` on are due, or no fires if that is None."""
-        jobs = {job.name: replace(job, since=0, created=0, tags={}) for job in (self.job, *self.others)}
+        jobs = {
+            job.name: replace(job, since=0, created=0, tags={}, same_node=False, approval=None)
+            for job in (self.job, *self.others)
+        }
         start = self.now if fire is None else fire
         snapshot = SchedulerSnapshot(jobs, {}, self.runs, {}, {}, {}, Cursor(start), self.pause, self.limits)
         scheduler = SchedulerState(snapshot, epoch=1, rng=_SEEDED_RANDOM, now=start)

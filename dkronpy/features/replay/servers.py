@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
+import msgspec
 from msgspec.structs import replace
 
 from dkronpy.client import Client, NotFound, Refused
@@ -13,6 +14,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import ConcurrencyGroup, Pause
 from dkronpy.core.model.runs.execution import ChainContext, Execution, ExecutionState, ParentRun, Trigger, TriggerOrigin
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.timing.backlog import MAX_EDIT_DELAY_NS
 from dkronpy.core.values.fields import SpecError, parse_document
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
@@ -51,7 +53,8 @@ def read_recording_from_api(
             unreadable.append(name)
         progress(number, len(selected))
     jobs: dict[str, recording.RecordedJob] = {}
-    for job in client.jobs():
+    current = client.jobs()
+    for job in current:
         executions, definitions = read.get(job["name"], ((), ()))
         if definitions:
             until = _decided_until(decided, definitions, executions)
@@ -60,6 +63,7 @@ def read_recording_from_api(
     current_pause = Pause(_parse_time(pause.get("since"))) if pause["paused"] else None
     groups = [group for group in client.groups() if group["defined"]]
     standby = _if_available(client.standby)
+    settings: _Json = _if_available(client.settings) or {}
     return recording.ClusterRecording(
         client.url,
         client.index()["agent"]["version"],
@@ -70,15 +74,20 @@ def read_recording_from_api(
         0 if standby is None else recording.scheduling_since(_parse_time(standby["since"]), standby=standby["standby"]),
         max((each.decided for each in newest), default=0),
         unreadable,
-        _read_zone(client),
+        _read_zone(client, settings),
+        recording.StoredDocuments(
+            [{**job} for job in current],
+            [{**role} for role in _if_available(client.roles) or () if not role["built_in"]],
+            settings.get("env", {}),
+            msgspec.convert(_if_available(client.executors) or [], list[PluginDescription]),
+        ),
     )
 
 
-def _read_zone(client: Client) -> ClusterZone | None:
+def _read_zone(client: Client, settings: _Json) -> ClusterZone | None:
     """Return the cluster's time zone with its former ones; None if the release doesn't tell it."""
     name = client.index()["agent"].get("timezone", "")
-    settings = _if_available(client.settings)
-    former = () if settings is None else settings.get("former_timezones", [])
+    former = settings.get("former_timezones", [])
     names = [*(old["timezone"] for old in former), name]
     starts = [0, *(_parse_time(old["until"]) for old in former)]
     periods = (ZonePeriod(name, since=since) for name, since in zip(names, starts, strict=True))

@@ -24,8 +24,9 @@ def backup(tmp_path: Path) -> str:
     world = World(0, faults=False)
     world.fail_rate = 0
     world.take_lead()
-    world.put(Job("tick", schedule="*/10 * * * * *"))
-    world.put(Job("nowhere", schedule="0 * * * * *", tags={"node": "none"}))
+    shell = {"executor": "shell", "executor_config": {"command": "true"}}
+    world.put(Job("tick", schedule="*/10 * * * * *", **shell))
+    world.put(Job("nowhere", schedule="0 * * * * *", tags={"node": "none"}, **shell))
     world.advance(100 * SECOND)
     with BackupWriter(tmp_path / "backup") as writer:
         for line in backup_of(world):
@@ -90,3 +91,4 @@ def test_this_release_decides_as_earlier_ones_did(dkron: Dkron, release: Path) -
     data = json.loads(dkron("replay", *period, f"--backup={release / 'backup.file'}", "--format=json").out)
     assert (data["recorded_by"], data["differences"]) == (release.name, [])
     assert data["checked"] > 10
+    assert data["violations"] == []

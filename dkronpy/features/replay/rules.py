@@ -1,0 +1,93 @@
+"""Holds stored jobs, roles and settings against this release's validation, which they may never have passed."""
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from enum import StrEnum
+from typing import Any, NamedTuple
+
+from dkronpy.api.auth.roles import parse_role
+from dkronpy.api.base.known_names import ANY_NAMES
+from dkronpy.api.cluster.routes import parse_settings
+from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.validation import validate_job, validate_timing
+from dkronpy.core.model.job import Job, parse_job
+from dkronpy.core.options.executors import check_executor_config, find_executor, register_from_cluster
+from dkronpy.core.options.hidden_options import find_marker_fields
+from dkronpy.core.options.options import Problems
+from dkronpy.core.options.processors import BUILT_IN_PROCESSORS
+from dkronpy.core.values.fields import SpecError
+from dkronpy.executors import found
+from dkronpy.features.replay.recording import StoredDocuments
+
+
+class Effect(StrEnum):
+    BROKEN = "broken"
+    """It doesn't work as it is stored."""
+    REFUSED = "refused"
+    """It keeps working, but the field is refused when it is changed, and so is a new job that has it."""
+
+
+class RuleViolation(NamedTuple):
+    """`kind` is `job`, `role` or `settings`. The `problem` says how to fix it."""
+
+    kind: str
+    name: str
+    effect: Effect
+    field: str
+    problem: str
+
+    def describe(self) -> str:
+        return ": ".join(filter(None, (f"{self.kind} {self.name}".strip(), self.field, self.problem)))
+
+
+def check_job(job: Job) -> list[RuleViolation]:
+    """Return what keeps a job from firing, or fails each of its runs. The planner and the runner check the same."""
+    problems = [*validate_timing(job)[1], *check_executor_config(job.executor, job.executor_config)]
+    return [RuleViolation("job", job.name, Effect.BROKEN, *problem) for problem in problems]
+
+
+def check_role(document: dict[str, Any]) -> list[RuleViolation]:
+    errors = _errors_of(lambda: parse_role(document["name"], document))
+    return [RuleViolation("role", document["name"], Effect.BROKEN, *error) for error in errors]
+
+
+def check_settings(env: Mapping[str, str]) -> list[RuleViolation]:
+    errors = _errors_of(lambda: parse_settings({"env": env}))
+    return [RuleViolation("settings", "", Effect.BROKEN, *error) for error in errors]
+
+
+def check_documents(stored: StoredDocuments, names: Sequence[str]) -> list[RuleViolation]:
+    """Check the jobs with these names. Without names, check all of them, the roles and the settings."""
+    found.installed()
+    for executor in stored.executors:
+        if find_executor(executor.name) is None:  # The others have this release's rules.
+            register_from_cluster(executor.name, executor)
+    jobs = (job for job in stored.jobs if not names or job["name"] in names)
+    violations = [violation for job in jobs for violation in _check_job_document(job, stored.env)]
+    if not names:
+        violations += [violation for role in stored.roles for violation in check_role(role)]
+        violations += check_settings(stored.env)
+    return sorted(violations, key=lambda violation: (violation.effect, violation.kind, violation.name))
+
+
+def _check_job_document(document: dict[str, Any], variables: Collection[str]) -> Iterator[RuleViolation]:
+    settled = set(find_marker_fields(document))  # The API hides these values.
+    with suppress(SpecError):  # The validation below reports the same errors.
+        broken = [violation for violation in check_job(parse_job(document)) if violation.field not in settled]
+        settled.update(violation.field for violation in broken)
+        yield from broken
+    # The packages of other processors need not be installed here.
+    processors = {name: each for name, each in (document["processors"] or {}).items() if name in BUILT_IN_PROCESSORS}
+    known = ANY_NAMES._replace(variables=variables)
+    errors = _errors_of(lambda: validate_job(document | {"processors": processors}, Dialect.OFFLINE, known, now=0))
+    yield from (
+        RuleViolation("job", document["name"], Effect.REFUSED, *each) for each in errors if each[0] not in settled
+    )
+
+
+def _errors_of(parse: Callable[[], object]) -> Problems:
+    try:
+        parse()
+    except SpecError as error:
+        return error.errors
+    return []
