@@ -1,16 +1,20 @@
-"""What past releases stored, as `record_release.py` has recorded it."""
+"""What past releases stored, as `record_release.py` has recorded it, and the source of the last one."""
 
 import fcntl
+import subprocess
 import tempfile
 from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
+
+import pytest
 
 from tests.support.agents.cluster import Cluster, ClusterNode
 from tests.support.programs import ROOT
 
 FOLDER = ROOT / "tests" / "data" / "released"
 RELEASES = sorted(FOLDER.iterdir())
+LAST_RELEASE_COMMIT = "4e231d4aef3a5d715412a5817cb5da8daedb1127"
 FIRST_SERVER = "kept"
 """The name of the single server, from which the cluster has grown."""
 _KEY = "cmVsZWFzZWQtZGF0YS1vZi1ka3JvbnB5LTMyYnl0ZXM="
@@ -33,3 +37,14 @@ def recorded_cluster(folder: Path) -> Generator[Cluster]:
             yield cluster
         finally:
             cluster.clean_up()
+
+
+def unpack_last_release(folder: Path) -> Path:
+    """Put the source of the last release into a folder, or skip the test if git doesn't have it."""
+    command = ["git", "archive", LAST_RELEASE_COMMIT, "--", ".", ":!tests"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
+    if done.returncode:
+        why = done.stderr.decode().strip()
+        pytest.skip(f"needs the git history with the last release's commit {LAST_RELEASE_COMMIT}: {why}")
+    subprocess.run(["tar", "-xC", folder], input=done.stdout, check=True)
+    return folder
