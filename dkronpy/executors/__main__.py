@@ -8,19 +8,21 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Mapping
+from collections.abc import Callable
+from functools import partial
 from typing import cast
 
 import msgspec
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
-from dkronpy.core.values.environment import fill_placeholders
-from dkronpy.core.values.secret_bodies import fill_body
+from dkronpy.core.options.hosted_values import fill_option
+from dkronpy.core.values.filling import fill_secrets
 from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.found import AnyExecutor, find, read
 from dkronpy.plugins.found import BrokenError
+from dkronpy.plugins.options import describe
 
 NOT_FOUND_EXIT_CODE = 127
 """The exit code if the node lacks the executor, as a shell returns for a missing command."""
@@ -41,36 +43,42 @@ def main() -> int:
 
 
 def _create_executor(dispatch: Dispatch) -> AnyExecutor:
-    """Create the executor for a dispatch, with the secrets filled into its options. Raises BrokenError and Failed."""
+    """Create the executor for a dispatch, with the values filled into its options. Raises BrokenError and Failed."""
     executor = find(dispatch.executor)
     options, problems = read(dispatch.executor, executor, dispatch.config)
     if options is None:
         raise Failed("; ".join(f"{field}: {message}" for field, message in problems))
-    if dispatch.secrets:
-        fields = msgspec.structs.asdict(options)
-        values = {name: _fill_in_secrets(value, dispatch.secrets) for name, value in fields.items()}
-        try:
-            options = msgspec.structs.replace(options, **values)
-        except ValueError as error:
-            raise Failed(str(error)) from error
-    overrides = {name: fill_placeholders(text, dispatch.secrets) for name, text in dispatch.overrides.items()}
+    values = dispatch.values
+    fill = partial(fill_option, describe(dispatch.executor, executor), dispatch.config, values=values)
+    filled: dict[str, object] = {}
+    try:
+        for field in msgspec.structs.fields(options):
+            if "{{" in dispatch.config.get(field.encode_name, ""):
+                filled[field.name] = _map_texts(getattr(options, field.name), field.encode_name, fill)
+        options = msgspec.structs.replace(options, **filled) if filled else options
+    except ValueError as error:
+        raise Failed(str(error)) from error
+    overrides = {name: fill_secrets(text, dispatch.secrets) for name, text in dispatch.overrides.items()}
     job_env = cast("dict[str, str]", getattr(options, "env", {}))
     env = {**dispatch.env, "START_TIME": format_epoch_seconds(time.time_ns()), **job_env, **overrides}
     # These come last, because an SSH server only takes the first 128 variables.
     env |= {name: value for name, value in dispatch.chain_env.items() if name not in env}
     run_id = execution_id(dispatch.run_id, dispatch.attempt, dispatch.node)
-    return executor(options, Context(dispatch.job, run_id, dispatch.node, env, overrides))
+    return executor(options, Context(dispatch.job, run_id, dispatch.node, env, overrides, values.variables))
 
 
-def _fill_in_secrets(value: object, secrets: Mapping[str, str]) -> object:
-    """Return an option's value with each reference to a secret replaced by the secret."""
+def _map_texts(value: object, option: str, fill: Callable[[str, str], str]) -> object:
+    """Return an option's value with each of its texts filled in. Raises Failed."""
     match value:
         case str():
-            return fill_body(value, secrets)
+            try:
+                return fill(option, value)
+            except ValueError as error:
+                raise Failed(f"{option}: {error}") from error
         case tuple():
-            return tuple(_fill_in_secrets(item, secrets) for item in cast("tuple[object, ...]", value))
+            return tuple(_map_texts(item, option, fill) for item in cast("tuple[object, ...]", value))
         case dict():
-            return {name: _fill_in_secrets(item, secrets) for name, item in cast("dict[str, object]", value).items()}
+            return {name: _map_texts(item, option, fill) for name, item in cast("dict[str, object]", value).items()}
         case _:
             return value
 

@@ -32,6 +32,8 @@ class Context(NamedTuple):
     and the trigger."""
     overrides: Mapping[str, str] = {}
     """The variables in `env` that were given when the run was triggered."""
+    variables: Mapping[str, str] = {}
+    """What `{{var: NAME}}` stands for. The options already have these values."""
 
 
 def missing_package(module: str, extra: str) -> str:

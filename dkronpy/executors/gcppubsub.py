@@ -11,7 +11,7 @@ from urllib.parse import quote
 import aiohttp
 import msgspec
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
 from dkronpy.plugins.options import Duration, Secret
@@ -111,7 +111,7 @@ class PubSubOptions(ExecutorOptions, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         if not self.data and not self.attributes:
             raise ValueError("data: is empty, and so is attributes: write one of them")
-        if not find_secret_names(self.data):
+        if not has_placeholders(self.data):
             _decode_data(self.data)
 
 

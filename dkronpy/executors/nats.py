@@ -8,7 +8,7 @@ from urllib.parse import unquote, urlsplit
 
 import msgspec
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
 from dkronpy.plugins.options import Secret
@@ -34,7 +34,7 @@ class NatsOptions(PublisherOptions, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         check_addresses("url", self.url, ("", "nats", "tls", "ws", "wss"), "nats://HOST:4222")
-        if not find_secret_names(self.subject) and any(char.isspace() for char in self.subject):
+        if not has_placeholders(self.subject) and any(char.isspace() for char in self.subject):
             raise ValueError("subject: contains white space: remove it")
 
 

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.core.values.units import SECOND, format_duration
 from dkronpy.executors.contract import Context, Executor, ExecutorOptions, Failed
 from dkronpy.plugins.options import Duration
@@ -99,7 +99,7 @@ class PublisherOptions(TlsOptions, frozen=True, kw_only=True):
 def check_addresses(option: str, addresses: Iterable[str], schemes: Container[str], example: str) -> None:
     """Raise ValueError unless each address has a host and one of these schemes. The scheme "" allows HOST:PORT."""
     for address in addresses:
-        if find_secret_names(address):
+        if has_placeholders(address):
             continue
         try:
             parts = urlsplit(address if "://" in address else f"//{address}")

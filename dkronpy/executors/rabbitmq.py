@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final, Literal
 
 from msgspec import field
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
 from dkronpy.plugins.options import Secret
@@ -60,7 +60,7 @@ class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
             raise ValueError(f"queue.name: is longer than {_MAX_QUEUE_NAME_BYTES} bytes: write a shorter one")
         if self.body and self.encoded:
             raise ValueError("message.base64Body: is set, and so is message.body: write one of them")
-        if not find_secret_names(self.encoded):
+        if not has_placeholders(self.encoded):
             self.message()
 
     def servers(self) -> Sequence[str]:

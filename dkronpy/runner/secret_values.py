@@ -1,4 +1,4 @@
-"""Fills the values of secrets into a job's configuration, and masks them in its output. The runner (the process that
+"""Fills secrets and variables into a job's options, and masks the secrets in its output. The runner (the process that
 runs a node's jobs) gets the values in the *dispatch*, the leader's instruction to start an execution."""
 
 import base64
@@ -9,18 +9,21 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
-from urllib.parse import quote, quote_plus, unquote, urlsplit
+from urllib.parse import quote_plus, unquote, urlsplit
 
 import msgspec
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.options.executors import HostedConfig
-from dkronpy.core.options.http import SIGNING_OPTION, HttpConfig
+from dkronpy.core.options.http import SIGNING_OPTION, HttpConfig, fill_request
 from dkronpy.core.options.options import ExecutorConfigError, validate_http_url
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.options.webhooks import parse_signing_keys
-from dkronpy.core.values.environment import fill_placeholders, find_secret_names, is_url_with_secrets
-from dkronpy.core.values.secret_bodies import escape_for_json, fill_body
+from dkronpy.core.values.filling import escape_for_json, escape_url_part, fill_secrets, is_form
+from dkronpy.core.values.placeholders import (
+    find_secret_names,
+    uses_variables,
+)
 from dkronpy.util.net.urls import split_url
 
 # ---- Replaces secrets in the output of a job by `***`, also if they arrive in pieces.
@@ -47,6 +50,9 @@ class SecretMask:
     def searches(self) -> int:
         """How often `feed` searches each piece of output."""
         return len(self._needles)
+
+    def add(self, secret: str) -> None:
+        self._needles = tuple({*self._needles, *_iter_encodings(secret)})
 
     def feed(self, data: bytes, *, last: bool = False) -> bytes:
         """Add a piece of output, and return the masked bytes that are safe to show. With `last`, hold nothing back."""
@@ -189,46 +195,40 @@ def _iter_encodings(secret: str) -> Iterator[bytes]:
 # them encrypted, with a key that only the execution's processes have, in an environment variable.
 
 KEY_VARIABLE: Final = "DKRON_RUN_KEY"
-_FORM_TYPE: Final = "application/x-www-form-urlencoded"
-_LOGIN_OR_VALUE_PATTERN: Final = re.compile(r"://[^/?#]*@|=\{\{[^{}]*\}\}")
 type _Config = ShellConfig | HttpConfig | HostedConfig
 
 
-def fill_in_secrets(dispatch: Dispatch, config: _Config) -> tuple[Dispatch, _Config]:
-    """Return the dispatch and its configuration with the secrets filled in. An executor that runs in its own process
-    fills them in itself. The returned dispatch's `secrets` hold every text to mask. Raises ExecutorConfigError."""
+def fill_in_values(dispatch: Dispatch, config: _Config) -> tuple[Dispatch, _Config]:
+    """Return the dispatch and its configuration with the secrets and variables filled in. An executor that runs in its
+    own process fills them in itself, and a command that `depends_on_node` gets them when it is prepared. The returned
+    dispatch's `secrets` hold every text to mask. Raises ExecutorConfigError."""
     if missing := dispatch.secret_names - dispatch.secrets.keys():
         problem = f"the leader has not sent {', '.join(sorted(missing))}"
         raise ExecutorConfigError([("secrets", problem)])
-    if not dispatch.secrets or isinstance(config, HostedConfig):
-        return dispatch, config
-    secrets = dispatch.secrets
-    overrides = {name: fill_placeholders(text, secrets) for name, text in dispatch.overrides.items()}
-    dispatch = msgspec.structs.replace(dispatch, overrides=overrides)
-    if isinstance(config, ShellConfig):
-        env = {name: fill_placeholders(text, secrets) for name, text in config.env.items()}
-        return dispatch, msgspec.structs.replace(config, env=env)
-    return _fill_request(dispatch, config)
+    if isinstance(config, HttpConfig) and (dispatch.secrets or uses_variables(dispatch.config)):
+        return _fill_request(dispatch, config)
+    if isinstance(config, ShellConfig) and dispatch.secrets and not config.depends_on_node:
+        env = {name: fill_secrets(text, dispatch.secrets) for name, text in config.env.items()}
+        return fill_overrides(dispatch), msgspec.structs.replace(config, env=env)
+    return dispatch, config
 
 
-def _fill_request(dispatch: Dispatch, config: HttpConfig) -> tuple[Dispatch, HttpConfig]:
+def fill_overrides(dispatch: Dispatch) -> Dispatch:
+    overrides = {name: fill_secrets(text, dispatch.secrets) for name, text in dispatch.overrides.items()}
+    return msgspec.structs.replace(dispatch, overrides=overrides)
+
+
+def _fill_request(dispatch: Dispatch, template: HttpConfig) -> tuple[Dispatch, HttpConfig]:
     secrets = dispatch.secrets
-    is_form = any(name.lower() == "content-type" and _FORM_TYPE in text.lower() for name, text in config.headers)
-    body_names = find_secret_names(config.body)
-    forms = [quote_plus(secrets[name]) for name in body_names] if is_form else []
-    signing_names = find_secret_names(dispatch.config.get(SIGNING_OPTION, ""))
-    config = msgspec.structs.replace(
-        config,
-        headers=tuple((name, fill_placeholders(text, secrets)) for name, text in config.headers),
-        secret_headers=tuple(name for name, text in config.headers if find_secret_names(text)),
-        body=fill_body(config.body, secrets, is_form=is_form),
-        has_secret_body=bool(body_names),
-        signing_keys=config.signing_keys + _read_signing_keys(signing_names, secrets),
-    )
-    if is_url_with_secrets(config.url):
-        url, url_forms = _fill_url(config.url, secrets)
-        forms += url_forms
-        config = msgspec.structs.replace(config, url=url, display_url=config.url)
+    config, problems = fill_request(template, dispatch.values)
+    if problems:
+        raise ExecutorConfigError(problems)
+    names = find_secret_names(template.body) if is_form(template.content_type) else []
+    forms = [quote_plus(secrets[name]) for name in names]
+    if config.display_url:
+        forms += _check_url(config, secrets)
+    if names := find_secret_names(dispatch.config.get(SIGNING_OPTION, "")):
+        config = msgspec.structs.replace(config, signing_keys=config.signing_keys + _read_signing_keys(names, secrets))
     # The encoded forms must be masked too, so they are added as secrets with made-up names.
     encoded = {f"({index})": form for index, form in enumerate(forms)}
     return msgspec.structs.replace(dispatch, secrets=secrets | encoded), config
@@ -246,19 +246,15 @@ def _read_signing_keys(names: Sequence[str], secrets: Mapping[str, str]) -> tupl
     return keys
 
 
-def _fill_url(template: str, secrets: Mapping[str, str]) -> tuple[str, list[str]]:
-    """Return the URL with the values of its secrets, and the forms in which a server may send them back. In the login
-    and after `=`, a value is escaped; elsewhere it may be several parts of the URL. Raises ExecutorConfigError."""
-    values = {name: secrets[name].strip() for name in find_secret_names(template)}
-    escaped = {name: quote(value, safe=":") for name, value in values.items()}
-    partly_filled = _LOGIN_OR_VALUE_PATTERN.sub(lambda part: fill_placeholders(part[0], escaped), template)
-    url = fill_placeholders(partly_filled, values)
+def _check_url(config: HttpConfig, secrets: Mapping[str, str]) -> list[str]:
+    """Return the forms in which a server may send the secrets of a filled URL back. Raises ExecutorConfigError."""
+    values = {name: secrets[name].strip() for name in find_secret_names(config.display_url)}
     try:
-        forms = [form for value in values.values() for form in _list_url_forms(value)]
-        return validate_http_url(url), [*escaped.values(), *forms]
+        validate_http_url(config.url)
+        return [form for value in values.values() for form in (escape_url_part(value), *_list_url_forms(value))]
     except ValueError:  # its message has the URL
-        fix = " or ".join(f"dkron secret set {name}" for name in values)
-        problem = f"is not a URL with its secrets: correct it with {fix}"
+        fix = " or ".join(f"dkron secret set {name}" for name in values) or "dkron settings"
+        problem = f"is not a URL with its {'secrets' if values else 'variables'}: correct it with {fix}"
         raise ExecutorConfigError([("executor_config.url", problem)]) from None
 
 

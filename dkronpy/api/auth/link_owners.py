@@ -21,7 +21,7 @@ from dkronpy.cluster.config import TokenScope
 from dkronpy.core.model.auth.credentials import AuthMethod, Link, LinkOwner, TokenRecord, UserRecord
 from dkronpy.core.model.auth.role_limits import find_env_refusals
 from dkronpy.core.model.auth.roles import ACCESS_BY_SCOPE, Access, Permission
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import find_secret_names
 from dkronpy.core.values.units import HOUR
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.logs import FirstFailureLogger

@@ -1,6 +1,6 @@
 """What a job may refer to: the calendars, channels and other things that the cluster has."""
 
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -22,8 +22,8 @@ class KnownNames(NamedTuple):
     groups: Container[str]
     roles: Container[str]
     secrets: Container[str]
-    variables: Container[str]
-    """The variables of the cluster's settings."""
+    variables: Collection[str] | None
+    """The variables of the cluster's settings. With None, a job may use any, but no `$NAME` is taken for one."""
     parents: Callable[[Job], Iterable[JobError]]
     """Returns the errors in a job's parents."""
     keeps_files: bool
@@ -50,8 +50,10 @@ def _accept_parents(_job: Job) -> Iterable[JobError]:
     return ()
 
 
-_ALL: Final = MatchingNames(lambda _: True)
-ANY_NAMES: Final[KnownNames] = KnownNames(_ALL, _ALL, _ALL, _ALL, _ALL, _ALL, _accept_parents, keeps_files=True)
+ALL_NAMES: Final = MatchingNames(lambda _: True)
+ANY_NAMES: Final[KnownNames] = KnownNames(
+    ALL_NAMES, ALL_NAMES, ALL_NAMES, ALL_NAMES, ALL_NAMES, None, _accept_parents, keeps_files=True
+)
 """For checks without a cluster, and for backups, whose jobs may come before what they name."""
 
 
@@ -63,7 +65,7 @@ def names_in(mirror: Mirror, channels: Container[str], *, keeps_files: bool) -> 
         mirror.concurrency_groups,
         mirror.roles,
         mirror.secrets,
-        MatchingNames(lambda name: (settings := mirror.settings) is not None and name in settings.value.env),
+        mirror.settings.value.env if mirror.settings else (),
         partial(parent_errors, mirror),
         keeps_files,
     )

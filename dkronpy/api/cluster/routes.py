@@ -27,8 +27,8 @@ from dkronpy.core.model.auth.roles import GLOBAL_PERMISSIONS, JOB_PERMISSIONS, P
 from dkronpy.core.model.nodes.member import Member, MemberStatus, PeerState
 from dkronpy.core.model.records import ClusterSettings, ClusterSettingsSpec
 from dkronpy.core.schedule.zones import default_zone, get_zone
-from dkronpy.core.values.environment import find_secret_names
 from dkronpy.core.values.fields import SpecError, parse_document
+from dkronpy.core.values.placeholders import find_secret_names
 from dkronpy.core.values.times import format_rfc3339
 
 # ---- The node and its cluster: index, leader, members, draining nodes, and leaving the cluster.

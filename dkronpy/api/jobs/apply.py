@@ -129,6 +129,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         channels: With `dry_run`, names of channels that you will create before the jobs.
         roles: With `dry_run`, names of roles that you will create before the jobs.
         secrets: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
+        variables: With `dry_run`, names of variables that you will add to the cluster's `env` before the jobs.
         200: What happened to each job. The server sends it while it writes the jobs."""
         if not (body.dry_run or caller(request).access.allows(Permission.EDIT)):
             raise forbidden(Permission.EDIT)
@@ -166,6 +167,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             groups=with_names(known.groups, body.groups),
             roles=with_names(known.roles, body.roles),
             secrets=with_names(known.secrets, body.secrets),
+            variables={*(known.variables or ()), *body.variables},
         )
         return await validate_jobs(self._context, self._visibility_of(request), body.jobs, known)
 

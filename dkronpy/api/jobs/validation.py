@@ -7,12 +7,13 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.api.base.known_names import KnownNames, find_unknown_names
+from dkronpy.api.base.known_names import ALL_NAMES, KnownNames, find_unknown_names
 from dkronpy.api.jobs.dialects import Dialect, amend, translate
 from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mistakes
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 from dkronpy.core.model.job import Job, parse_job
+from dkronpy.core.model.job_variables import find_shell_references, find_variable_errors, with_env_placeholders
 from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
 from dkronpy.core.model.runs.files import NO_FILES_IN_STORE, find_file_options
@@ -23,7 +24,8 @@ from dkronpy.core.options.http import find_slow_pattern
 from dkronpy.core.options.options import OptionType, option_types
 from dkronpy.core.options.processors import PROCESSORS, check_processors
 from dkronpy.core.options.script_fields import find_script_mistakes, to_long_patch
-from dkronpy.core.options.text_mistakes import find_misplaced_secrets, find_text_mistakes
+from dkronpy.core.options.stopping import with_stop_line
+from dkronpy.core.options.text_mistakes import find_misplaced_placeholders, find_text_mistakes
 from dkronpy.core.planner.timing.exclusions import Exclusions, blackout_spans
 from dkronpy.core.planner.timing.fires import (
     cached_next_fire,
@@ -90,6 +92,9 @@ def _check(
             raise SpecError([(field, NOTHING_HIDDEN_MESSAGE) for field in lost])
     data, unreadable = _with_offsets(data)
 
+    def complete(job: Job) -> Job:
+        return job if dialect.is_foreign else _with_own_meaning(job, old, known)
+
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
         yield from _executor_errors(job, old, dialect, known)
         if too_slow := find_budget_errors(job, old, restoring=dialect is Dialect.BACKUP):
@@ -97,6 +102,8 @@ def _check(
             return
         yield from _timing_errors(job, old, dialect, now, unreadable)
         yield from find_unknown_names(job, old, known)
+        if dialect is not Dialect.BACKUP:
+            yield from _variable_errors(job, old, dialect, known)
         if job.processors and dialect is not Dialect.BACKUP:
             yield from _processor_errors(job, old, only_packages=amended)
         for tag, value in job.tags.items():
@@ -111,12 +118,33 @@ def _check(
         is_left_out = option not in job.executor_config and object_or_empty(data.get("executor_config")).get(option)
         return not (is_left_out or field in unchecked)
 
-    job = parse_job(data, lambda job: (error for error in find_errors(job) if is_reported(job, error[0])))
+    job = complete(parse_job(data, lambda job: (e for e in find_errors(complete(job)) if is_reported(job, e[0]))))
     if len(msgspec.json.encode(job)) > MAX_JOB_BYTES:
         raise SpecError([("", f"the job is too large: at most {MAX_JOB_BYTES} bytes are allowed")])
     if old is not None and old.every_node is None and job.every_node == old.runs_on_every_node and not old.tags:
         job = msgspec.structs.replace(job, every_node=None)  # The API shows None as true or false, which is no edit.
     return job if has_shadow_field(data) else inherit_shadow(job, old)
+
+
+def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
+    """Write into a job what its texts mean here, but not in other schedulers. Texts that `old` has stay as they are."""
+    config = with_stop_line(job.executor, job.executor_config, old.executor_config if old else {})
+    if config is not job.executor_config:
+        job = msgspec.structs.replace(job, executor_config=config)
+    return with_env_placeholders(job, old, known.variables or ())
+
+
+def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNames) -> executors.Problems:
+    """Return the errors that `old` doesn't have. Even unchanged options have new ones if a parameter is removed."""
+
+    def find(job: Job) -> list[tuple[str, str]]:
+        errors = [*find_variable_errors(job, ALL_NAMES if known.variables is None else known.variables)]
+        mistakes = () if dialect.is_foreign else find_shell_references(job, known.variables or ())
+        return errors + [(field, message) for field, message in mistakes if field not in job.intended]
+
+    errors = find(job)
+    kept = find(old) if errors and old is not None else []
+    return [error for error in errors if error not in kept]
 
 
 def has_shadow_field(data: object) -> bool:
@@ -151,7 +179,7 @@ def _option_errors(job: Job, old: Job | None, dialect: Dialect) -> executors.Pro
         return too_slow
     if problems := executors.check_executor_config(job.executor, config):
         return problems
-    mistakes = [*find_misplaced_secrets(job.executor, config)]
+    mistakes = [*find_misplaced_placeholders(job.executor, config)]
     if not dialect.is_foreign:
         mistakes += find_text_mistakes(job.executor, config)
     return [(field, message) for field, message in mistakes if field not in job.intended]
@@ -277,9 +305,9 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
         problem = f"{limit} is less than most programs need, and a run that uses more is killed"
         warnings.append(("executor_config.mem_limit", f"{problem}: write a size such as 512MB"))
     # Only jobs from other schedulers, backups and earlier releases can have these.
-    for find in (find_script_mistakes, find_misplaced_secrets, find_text_mistakes):
+    for find in (find_script_mistakes, find_misplaced_placeholders, find_text_mistakes):
         warnings += find(job.executor, config)
-    return warnings
+    return [*warnings, *find_shell_references(job)]
 
 
 def name_in(data: object) -> str | None:

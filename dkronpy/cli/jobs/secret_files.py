@@ -43,8 +43,8 @@ class SecretFiles:
     def _resolve_value(self, flag: str, name: str, text: str, type: str) -> str:
         """Resolve a value that begins with @. Only secrets, keys and URLs are read from files."""
         from dkronpy.core.model.names import UniqueNameGenerator
-        from dkronpy.core.values.environment import secret_placeholder
         from dkronpy.core.values.passwords import is_secret_name
+        from dkronpy.core.values.placeholders import placeholder
 
         option = f"{flag} {name}"
         file = text[1:]
@@ -64,7 +64,7 @@ class SecretFiles:
             self._names = UniqueNameGenerator(f"{self._job}-", existing)
         secret = self._names.generate(name)
         self.secrets[secret] = NewSecret(option, value.removesuffix("\n").removesuffix("\r"))
-        return secret_placeholder(secret)
+        return placeholder("secret", secret)
 
     @contextmanager
     def store_with_rollback(self) -> Generator[None]:

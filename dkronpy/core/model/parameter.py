@@ -9,8 +9,8 @@ from typing import Annotated, Any, Final
 from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.environment import as_placeholder
 from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, EnvName, List, SpecError, Text, check_env_value
+from dkronpy.core.values.placeholders import as_placeholder
 from dkronpy.core.values.scalars import INTEGER_PATTERN, as_bool, as_text, describe_type
 
 MAX_PARAMETER_CHARS: Final = 10_000

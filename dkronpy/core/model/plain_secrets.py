@@ -6,8 +6,8 @@ from typing import Final, cast
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.names import to_job_name
 from dkronpy.core.options import executors, hidden_options
-from dkronpy.core.values.environment import OPTIONS_WITH_SECRETS
 from dkronpy.core.values.passwords import PASSWORD_HINT_PATTERN, contains_password, is_password
+from dkronpy.core.values.placeholders import OPTIONS_WITH_SECRETS
 
 _READABLE_WARNING: Final = "seems to have a password or key in plain text, which everybody who sees the job can read"
 _STORED_WARNING: Final = "is hidden, but the store and its backups have it in plain text"

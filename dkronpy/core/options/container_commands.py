@@ -25,6 +25,13 @@ _NO_SHELL_FIX: Final = "run it with sh -c '…', or put plain text in single quo
 _OVERRIDES_FIX: Final = "write the command as one text, and set executor_config.shell to true"
 
 
+def find_shell_option(executor: str, config: Mapping[str, str]) -> str:
+    """Return the option that a hosted executor runs with /bin/sh, or ""."""
+    if executor == "ssh":
+        return "command" if (config.get("shell") or "true") in GO_TRUE_WORDS else ""
+    return COMMAND_OPTIONS.get(executor, "") if config.get("shell") in GO_TRUE_WORDS else ""
+
+
 def keep_shell_command_whole(executor: str, config: Mapping[str, str]) -> Mapping[str, str]:
     """Return a config in which a command for a shell is a list of one item, so that it is not split into words."""
     option = COMMAND_OPTIONS.get(executor)

@@ -13,7 +13,8 @@ from dkronpy.core.options.http import parse_status_codes
 from dkronpy.core.options.options import GO_TRUE_WORDS
 from dkronpy.core.options.script import runs_script
 from dkronpy.core.options.shell_syntax import find_operators, mask_quoted_text
-from dkronpy.core.values.environment import find_secret_names, format_environment, parse_environment
+from dkronpy.core.values.environment import format_environment, parse_environment
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.core.values.scalars import as_bool
 from dkronpy.core.values.units import parse_duration
 from dkronpy.core.values.words import split_shell_words
@@ -115,7 +116,7 @@ def _is_parsable(parse: Callable[[str], object], text: str) -> bool:
 
 def _boolean_rule(fallback: str | None, effect: str) -> _Rule:
     amendment = Amendment(fallback, f"is neither true nor false, so {effect}: write true or false")
-    return lambda text: None if isinstance(as_bool(text), bool) or find_secret_names(text) else amendment
+    return lambda text: None if isinstance(as_bool(text), bool) or has_placeholders(text) else amendment
 
 
 _else_false: Final = _boolean_rule(None, "it is ignored")
@@ -163,7 +164,7 @@ def _amend_status_codes(text: str) -> Amendment | None:
 
 
 def _amend_url(text: str) -> Amendment | None:
-    if " " not in text or find_secret_names(text) or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
+    if " " not in text or has_placeholders(text) or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
         return None
     return Amendment(text.replace(" ", "%20"), "contains spaces, which are sent as %20: write them so")
 

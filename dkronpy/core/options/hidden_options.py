@@ -10,13 +10,13 @@ from dkronpy.core.options import executors
 from dkronpy.core.options.http import SIGNING_OPTION
 from dkronpy.core.options.options import OptionType, PluginDescription
 from dkronpy.core.options.processors import BUILT_IN_PROCESSORS, PROCESSORS
-from dkronpy.core.values.environment import secret_placeholder, without_placeholders
 from dkronpy.core.values.passwords import has_private_key, is_secret_name
+from dkronpy.core.values.placeholders import placeholder, without_placeholders
 from dkronpy.core.values.scalars import as_choice, object_or_empty
 
-HIDDEN_MARKER: Final = secret_placeholder("(hidden)")
+HIDDEN_MARKER: Final = placeholder("secret", "(hidden)")
 """The marker names a secret that can't exist, so servers of earlier releases refuse to store it as the value."""
-CHANGED_MARKER: Final = secret_placeholder("(changed)")
+CHANGED_MARKER: Final = placeholder("secret", "(changed)")
 """The marker for a hidden value that differs from the previous version of the job."""
 NOTHING_HIDDEN_MESSAGE: Final = (
     "stands for a hidden value, but no job of this name and executor has one here: write the value again, or store it "

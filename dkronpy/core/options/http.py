@@ -21,8 +21,15 @@ from dkronpy.core.options.options import (
     validate_http_url,
 )
 from dkronpy.core.options.webhooks import ID_HEADER, SIGNATURE_HEADER, TIMESTAMP_HEADER, parse_signing_keys
-from dkronpy.core.values.environment import find_secret_names, is_url_with_secrets, without_placeholders
+from dkronpy.core.values.filling import Values, fill_body, fill_header, fill_url
 from dkronpy.core.values.go_pattern import Pattern, PatternError, compile_go_pattern
+from dkronpy.core.values.placeholders import (
+    find_secret_names,
+    find_variable_names,
+    has_placeholders,
+    is_url_with_placeholders,
+    without_placeholders,
+)
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 from dkronpy.util.net.urls import host_of, split_url
 
@@ -75,7 +82,7 @@ class HttpConfig(msgspec.Struct, frozen=True, dict=True):
     max_calls: int = 0
     """The call waits until fewer calls to its host are in flight. 0 means that the job sets no limit."""
     display_url: str = ""
-    """The URL to show in messages if secrets were filled into `url`. It has their placeholders instead."""
+    """The URL to show in messages if values were filled into `url`. It has their placeholders instead."""
     secret_headers: tuple[str, ...] = ()
     """The names of the headers into which stored secrets were filled."""
     has_secret_body: bool = False
@@ -84,6 +91,10 @@ class HttpConfig(msgspec.Struct, frozen=True, dict=True):
     def address(self) -> UrlParts:
         """The parts of the URL. A runner keeps a job's options, so it splits the URL only once."""
         return UrlParts(host_of(self.url), *split_url(self.url))
+
+    @property
+    def content_type(self) -> str:
+        return next((text for name, text in self.headers if name.lower() == "content-type"), "")
 
 
 def parse_http(config: Mapping[str, str]) -> HttpConfig:
@@ -104,9 +115,33 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
     return parsed
 
 
+def fill_request(config: HttpConfig, values: Values) -> tuple[HttpConfig, list[FieldProblem]]:
+    """Return the request with the values in its URL, headers and body, and the problems."""
+    problems: list[FieldProblem] = []
+
+    def fill[**P](option: str, function: Callable[P, str], *args: P.args, **kwargs: P.kwargs) -> str:
+        try:
+            return function(*args, **kwargs)
+        except ValueError as error:
+            problems.append((f"executor_config.{option}", str(error)))
+            return ""
+
+    has_values = is_url_with_placeholders(config.url)
+    filled = msgspec.structs.replace(
+        config,
+        url=fill("url", fill_url, config.url, values) if has_values else config.url,
+        display_url=config.url if has_values else "",
+        headers=tuple((name, fill("headers", fill_header, name, text, values)) for name, text in config.headers),
+        secret_headers=tuple(name for name, text in config.headers if find_secret_names(text)),
+        body=fill("body", fill_body, config.body, values, config.content_type),
+        has_secret_body=bool(find_secret_names(config.body)),
+    )
+    return filled, problems
+
+
 def _parse_url(text: str) -> str:
-    """Validate a URL, with dummy values for its secrets. A secret at the beginning may supply the scheme and host."""
-    if not is_url_with_secrets(text):
+    """Validate a URL, with dummy values for its placeholders. One at the beginning may supply the scheme and host."""
+    if not is_url_with_placeholders(text):
         return validate_http_url(text)
     sample = without_placeholders(text, "1")
     try:
@@ -118,8 +153,10 @@ def _parse_url(text: str) -> str:
 
 def _parse_plain_keys(text: str) -> tuple[bytes, ...]:
     """Return the keys of the secrets that are written in the job itself."""
+    if find_variable_names(text):
+        raise ValueError("must not be a variable, which is no secret: write {{secret: NAME}}")
     plain = without_placeholders(text, " ")
-    return () if plain.isspace() and find_secret_names(text) else parse_signing_keys(plain)
+    return () if plain.isspace() and has_placeholders(text) else parse_signing_keys(plain)
 
 
 def _parse_method(text: str) -> str:

@@ -16,7 +16,8 @@ from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
 from dkronpy.core.options.options import FieldProblem, OptionType, PluginDescription, parse_boolean
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.options.shell_syntax import LIST_FIX, describe_shell_syntax, find_operator_items
-from dkronpy.core.values.environment import as_placeholder, format_environment, normalize_placeholders
+from dkronpy.core.values.environment import format_environment
+from dkronpy.core.values.placeholders import as_placeholder, respell_placeholders
 from dkronpy.core.values.scalars import as_bool, as_choice, as_text, describe_type
 from dkronpy.core.values.units import format_duration, format_size, parse_bytes, parse_duration
 
@@ -143,7 +144,7 @@ def _convert_text(value: Any) -> Any:
 
 def _convert_url(value: Any) -> Any:
     text = as_placeholder(value)
-    return normalize_placeholders(text) if isinstance(text, str) else text
+    return respell_placeholders(text) if isinstance(text, str) else text
 
 
 def _convert_signing_secrets(value: Any) -> Any:
@@ -156,7 +157,8 @@ def _convert_headers(value: Any) -> Any:
     if isinstance(value, str) and value.strip()[:1] not in ("", "[", "{"):
         value = [line.strip() for line in value.split("\n") if line.strip()]
     if isinstance(value, dict):
-        headers = {name: as_text(as_placeholder(text)) for name, text in cast("dict[str, object]", value).items()}
+        given = cast("dict[str, object]", value)
+        headers = {name: as_text(as_placeholder(text, ("secret", "var"))) for name, text in given.items()}
         if wrong := next((name for name, text in headers.items() if not isinstance(text, str)), None):
             kind = describe_type(headers[wrong])
             raise ValueError(f'{wrong[:80]} must be a string, not {kind}: write "" for an empty one')

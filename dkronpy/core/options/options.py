@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from dkronpy.core.values.environment import parse_environment
+from dkronpy.core.values.placeholders import respell_placeholders
 from dkronpy.core.values.units import SECOND, parse_bytes, parse_duration
 from dkronpy.core.values.words import split_shell_words
 from dkronpy.util.net.urls import server_of
@@ -214,7 +215,7 @@ def _parse_command(text: str) -> tuple[str, ...]:
     if text.lstrip()[:1] == "[":
         return _parse_list(text)
     try:
-        words = tuple(split_shell_words(reject_nul(text)))
+        words = tuple(split_shell_words(respell_placeholders(reject_nul(text), gap="")))
     except ValueError as error:
         raise ValueError(f"can't be split into words ({error}): close the quote, or write a list") from None
     return _parse_list(text) if words and "," in words[0] else words  # Dkron's form: `echo, some words`

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from dkronpy.core.options.options import reject_nul
+from dkronpy.core.values.placeholders import find_file_paths
 from dkronpy.core.values.words import split_shell_words
 
 MAX_SCRIPT_BYTES: Final = 64_000
@@ -76,7 +77,9 @@ def _parse_interpreter(line: str) -> tuple[str, ...]:
 
 
 def find_file_option(config: Mapping[str, str]) -> str:
-    """Return `script` or `env_file` if a `shell` job uses one. Otherwise return ""."""
+    """Return the option with which a `shell` job brings a script or reads a file, or ""."""
     if runs_script(config):
         return "script"
+    if find_file_paths(config.get("env", "")):
+        return "env with a file"
     return "env_file" if config.get("env_file") else ""

@@ -23,6 +23,7 @@ from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS, ProcessLimits
 from dkronpy.core.options.script import Script, find_script_option, parse_script
 from dkronpy.core.options.shell_syntax import describe_shell_syntax, find_operators
 from dkronpy.core.values.environment import parse_environment
+from dkronpy.core.values.placeholders import find_file_paths, find_variable_names
 from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
 from dkronpy.core.values.words import split_shell_words
 
@@ -30,6 +31,8 @@ SHELL_ARGV: Final = ("/bin/sh", "-c")
 """The arguments that precede the command if the option `shell` is true."""
 _MAX_ARG_BYTES: Final = 131_071  # bytes: Linux' MAX_ARG_STRLEN less the closing NUL
 DEFAULT_FILES_LIMIT_BYTES: Final = 100 << 20
+HOME_PATTERN: Final = re.compile(r"^(?:~|\$HOME|\$\{HOME\})(?=/|$)")
+"""Stands for the home of the job's user in a path."""
 _ACCOUNT_PATTERN: Final = re.compile(r"[^\s:\0]+")
 
 
@@ -68,6 +71,13 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
     files_limit: int = DEFAULT_FILES_LIMIT_BYTES
     limits: ProcessLimits = NO_PROCESS_LIMITS
 
+    @property
+    def depends_on_node(self) -> bool:
+        """Whether `cwd` or `env` can only be completed on the node, once the job's user is known."""
+        if HOME_PATTERN.match(self.cwd) or HOME_PATTERN.match(self.env_file):
+            return True
+        return any(find_variable_names(text) or find_file_paths(text) for text in self.env.values() if "{{" in text)
+
 
 def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     """Parse an `executor_config`. Raises ExecutorConfigError with every problem found."""
@@ -83,7 +93,8 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
         argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
     limits = read_process_limits(reader)
     parsed = ShellConfig(argv, user, group, script=script, limits=limits, **reader.read_given(_SHELL_OPTIONS))
-    if parsed.env_file and parsed.env_file[0] != "/" and (not parsed.cwd or parsed.env_file[0] in "~$"):
+    env_file = HOME_PATTERN.sub("/", parsed.env_file)
+    if env_file and env_file[0] != "/" and (not parsed.cwd or env_file[0] in "~$"):
         fix = "write its whole path on the node, such as /etc/app.env, or one relative to cwd"
         reader.add_problem("env_file", f"is not an absolute path: {fix}")
     if (exit_codes := reader.read("exit_codes", str, NAGIOS)) != NAGIOS:
@@ -169,12 +180,12 @@ SHELL_DESCRIPTION: Final = PluginDescription(
             OptionType.BOOLEAN,
             "Runs the command with /bin/sh -c. Needed for pipes, >, &&, ;, $HOME, * and several lines.",
         ),
-        PluginOption("env", OptionType.MAP, "Environment variables."),
+        PluginOption("env", OptionType.MAP, "Environment variables. A value may extend another: $PATH:/opt/bin."),
         PluginOption("env_file", description="A file on the node with NAME=VALUE lines, which is read at each start."),
         PluginOption(
             "cwd",
-            description="The working directory. Default: the user's home, or / if that is missing or is the node's "
-            "data directory.",
+            description="The working directory, which may begin with ~ or $HOME. Default: the user's home, or / if "
+            "that is missing or is the node's data directory.",
         ),
         PluginOption("su", description="The user or user:group to run as. The agent must be allowed to change users."),
         PluginOption("payload", description="Standard input, in base64."),

@@ -2,6 +2,7 @@
 
 A job with such a mistake is refused when it is written. One that is already stored keeps running as it did."""
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -9,21 +10,39 @@ from dkronpy.core.options.container_commands import COMMAND_OPTIONS, find_comman
 from dkronpy.core.options.executors import find_executor
 from dkronpy.core.options.options import GO_TRUE_WORDS, FieldProblem, OptionType, option_types
 from dkronpy.core.options.script import runs_script
-from dkronpy.core.options.shell import SHELL_DESCRIPTION
+from dkronpy.core.options.shell import HOME_PATTERN, SHELL_DESCRIPTION
 from dkronpy.core.options.shell_syntax import describe_shell_syntax, find_lookalike_char, find_shell_syntax
-from dkronpy.core.values.environment import OPTIONS_WITH_SECRETS, find_env_mistakes, find_secret_names
+from dkronpy.core.values.environment import find_env_mistakes
+from dkronpy.core.values.placeholders import (
+    OPTIONS_WITH_SECRETS,
+    find_file_paths,
+    find_secret_names,
+    find_variable_names,
+)
 
 _PLAIN_CHARACTERS: Final[dict[str, str]] = {**dict.fromkeys("“”„‘‚", "quotes"), "–": "hyphens", "—": "hyphens"}
 _SECRET_VARIABLE_FIX: Final = 'put it into env, as in PASSWORD={{secret: NAME}}, and use "$PASSWORD" with a shell'
 
 
-def find_misplaced_secrets(executor: str, config: Mapping[str, str]) -> Iterator[FieldProblem]:
+def find_misplaced_placeholders(executor: str, config: Mapping[str, str]) -> Iterator[FieldProblem]:
     allowed = OPTIONS_WITH_SECRETS.get(executor, config)
+    is_shell = executor == SHELL_DESCRIPTION.name
     for option, text in config.items():
+        if "{{" not in text:
+            continue
+        field = f"executor_config.{option}"
+        fix = f"use it in {' or '.join(allowed)}" if allowed else "remove it"
         if option not in allowed and find_secret_names(text):
-            fix = f"use it in {' or '.join(allowed)}" if allowed else "remove it"
-            fix = _SECRET_VARIABLE_FIX if executor == SHELL_DESCRIPTION.name else fix
-            yield f"executor_config.{option}", f"can't have a secret, which would stay as it is written: {fix}"
+            fix = _SECRET_VARIABLE_FIX if is_shell else fix
+            yield field, f"can't have a secret, which would stay as it is written: {fix}"
+        elif option not in allowed and (names := find_variable_names(text)):
+            fix = f'write "${names[0][:80]}" in the command, with a shell' if is_shell else fix
+            yield field, f"can't have a variable, which would stay as it is written: {fix}"
+        elif paths := find_file_paths(text):
+            if not (is_shell and option == "env"):
+                yield field, "can't have {{file: …}}, which only the env of the executor shell reads: use a secret"
+            elif not all(path[0] == "/" or HOME_PATTERN.match(path) for path in paths):
+                yield field, "names a file without its whole path: write one such as /run/secrets/db"
 
 
 def find_text_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[FieldProblem]:
@@ -36,6 +55,11 @@ def find_text_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[Fie
     field = f"executor_config.{option}"
     command = config.get(option, "")
     if executor == SHELL_DESCRIPTION.name:
+        if re.search(r"^~|\$[{A-Za-z_]", HOME_PATTERN.sub("", config.get("cwd", ""))):
+            yield (
+                "executor_config.cwd",
+                "only has ~ or $HOME replaced, at its start: write the path, or cd in the command",
+            )
         if runs_script(config):
             return
         if config.get("shell") not in GO_TRUE_WORDS and (syntax := find_shell_syntax(command)):

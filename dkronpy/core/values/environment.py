@@ -1,69 +1,16 @@
-"""Parses the environment variables of jobs, and the placeholders by which jobs refer to stored secrets."""
+"""Reads environment variables: the text that nodes read in a job's `env`, and the other forms that users write."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any, Final, cast
 
 import msgspec
 
+from dkronpy.core.values.placeholders import as_placeholder
 from dkronpy.core.values.scalars import as_text, describe_type
 
-# ---- `{{secret: NAME}}` in a text stands for the value of a secret.
-
-_PLACEHOLDER_PATTERN: Final = re.compile(r"\{\{\s*secret:\s*([^\s{}\"]+)\s*\}\}")
-
-OPTIONS_WITH_SECRETS: Final = {"shell": ("env",), "http": ("url", "headers", "body", "signingSecret"), "external": ()}
-"""The options that may contain placeholders, by executor. For any other executor, all options may."""
-
-
-def secret_placeholder(name: str) -> str:
-    return f"{{{{secret: {name}}}}}"
-
-
-def as_placeholder(value: Any) -> Any:
-    """Return the placeholder for an object such as `{secret: NAME}`, and anything else as it is."""
-    if isinstance(value, dict) and len(fields := cast("dict[str, object]", value)) == 1:
-        name = fields.get("secret")
-        return secret_placeholder(name) if isinstance(name, str) else value
-    return value
-
-
-def find_secret_names(text: str) -> list[str]:
-    return _PLACEHOLDER_PATTERN.findall(text) if "{{" in text else []
-
-
-def without_placeholders(text: str, replacement: str = "") -> str:
-    return _PLACEHOLDER_PATTERN.sub(replacement, text) if "{{" in text else text
-
-
-def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, str]:
-    """Return the options of an `executor_config` that may name secrets."""
-    names = OPTIONS_WITH_SECRETS.get(executor, config)
-    options = {name: config[name] for name in names if "{{" in config.get(name, "")}
-    if executor == "http" and not is_url_with_secrets(options.get("url", "")):
-        options.pop("url", None)
-    return options
-
-
-def is_url_with_secrets(url: str) -> bool:
-    """Return whether the URL of an `http` job names secrets."""
-    # Only the spelling with a space counts. Releases up to 0.2.0 stored `{{secret:NAME}}` in a URL without checking who
-    # may use the secret, but they rejected URLs with spaces.
-    return "{{secret: " in url and bool(find_secret_names(url))
-
-
-def normalize_placeholders(text: str) -> str:
-    """Return the text with every placeholder spelled as `{{secret: NAME}}`."""
-    return _PLACEHOLDER_PATTERN.sub(lambda match: secret_placeholder(match[1]), text) if "{{" in text else text
-
-
-def fill_placeholders(text: str, secrets: Mapping[str, str]) -> str:
-    """Return the text with the secrets' values. Raises KeyError for a secret that is not in `secrets`."""
-    return _PLACEHOLDER_PATTERN.sub(lambda match: secrets[match[1]], text) if "{{" in text else text
-
-
-# ---- Reads environment variables: the text that nodes read in a job's `env`, and the other forms that users write.
-
+NODE_VARIABLES: Final = ("HOME", "PATH", "USER")
+"""The variables of a job's user that its `env` may refer to. Each variable may also extend its own inherited value."""
 _ASSIGNMENT_PATTERN: Final = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_]*)=(.*)", re.DOTALL)
 _SEPARATOR_PATTERN: Final = re.compile(r",\s*(?=[A-Za-z_][A-Za-z0-9_]*=)")
 _ASSIGNMENT_LINE_PATTERN: Final = re.compile(r"\s*[A-Za-z_](?:[A-Za-z0-9_]*=(?!=?\s*$)|[A-Za-z0-9_]{0,30}=\s*$)")
@@ -75,7 +22,7 @@ _SUSPICIOUS_TAIL_PATTERN: Final = re.compile(
 _REFERENCE_PATTERN: Final = re.compile(r"\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?")
 _REFERENCE_FIX: Final = "write its value, or intended: [executor_config.env] if it is plain text"
 _FLOATS_AS_TEXT_DECODER: Final = msgspec.json.Decoder(float_hook=str)
-_COMMON_VARIABLES: Final = frozenset(("HOME", "HOSTNAME", "LD_LIBRARY_PATH", "PATH", "PWD", "PYTHONPATH", "USER"))
+_COMMON_VARIABLES: Final = frozenset((*NODE_VARIABLES, "HOSTNAME", "LD_LIBRARY_PATH", "PWD", "PYTHONPATH"))
 """Variables that users often refer to, as in `PATH=$PATH:/opt/bin`."""
 
 
@@ -123,7 +70,7 @@ def format_environment(value: Any) -> str:
         raise ValueError(f"must be an object such as {{A: 1}}, a list or text, not {describe_type(value)}")
     env: dict[str, str] = {}
     for name, item in cast("dict[str, Any]", variables).items():
-        text = as_text(item)
+        text = as_text(as_placeholder(item, ("var", "file")))
         if not isinstance(text, str):
             fix = 'write "" for an empty one' if item is None else "write a single value"
             raise ValueError(f"{name[:80]} must be a string, not {describe_type(item)}: {fix}")

@@ -4,8 +4,10 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from dkronpy.core.values.environment import without_placeholders
+from dkronpy.core.values.placeholders import without_placeholders
 
+ADD_MASK_COMMAND: Final = "::add-mask::"
+"""A job prints this before a value to have the value masked, as in GitHub Actions."""
 PASSWORD_HINT_PATTERN: Final = re.compile(
     r"pass|pw|secret|token|key|cred|auth|cookie|sig|@|hooks|_live_|gh._|pat[-_]|xox|dkron_|curl|mysql"
 )
@@ -41,7 +43,17 @@ _ASSIGNMENT_PATTERN: Final = re.compile(
 )
 """NAME=VALUE, a field in JSON, or a header."""
 _SWITCH_PATTERN: Final = re.compile(r"true|false|none|null", re.IGNORECASE)
-_RANDOM_KEY_PATTERN: Final = re.compile(r"(?=.*[0-9])(?:base64:)?[\w+/=-]{20,}")
+_KEY_NAME_PATTERN: Final = re.compile(
+    r"(?<!public)(?<!publishable)(?<!sort)(?<!cache)(?:^|_)(?:keys?|salt|pepper)(?:_[0-9]+|_base64)?$"
+    r"|(?:secret|password|token)_(?:v?[0-9]+|base64|old|new)$",
+    re.IGNORECASE,
+)
+_KEY_VALUE_PATTERN: Final = re.compile(r"(?![~.]*/[\w./@-]*$).{12,}", re.DOTALL)
+"""Shorter values are names, such as that of a column. A path says where the key is."""
+_WEBHOOK_PATTERN: Final = re.compile(
+    r"(?i)https?://(?:hooks?\.|hc-ping\.|[\w.-]*webhook|\S*/(?:web)?hooks?/\S|\w{16,}@)"
+)
+"""A URL that lets anybody post, or has a key as its login."""
 
 
 def is_secret_name(name: str) -> bool:
@@ -67,8 +79,9 @@ def list_passwords(variables: Mapping[str, str]) -> list[str]:
     for name, value in variables.items():
         logins = [password for url, dsn, *_ in _LOGIN_PATTERN.findall(value) if (password := url or dsn)]
         is_named = is_secret_name(name) and not _SWITCH_PATTERN.fullmatch(value)
-        is_key = has_private_key(value) or (name.upper().endswith("_KEY") and _RANDOM_KEY_PATTERN.fullmatch(value))
-        if is_named or is_key or (not logins and contains_password(value)):
+        is_key = has_private_key(value) or (_KEY_NAME_PATTERN.search(name) and _KEY_VALUE_PATTERN.fullmatch(value))
+        is_webhook = _WEBHOOK_PATTERN.match(value) or ("hook" in name.lower() and value.startswith("http"))
+        if is_named or is_key or is_webhook or (not logins and contains_password(value)):
             passwords.append(value)
         passwords += logins
     return [password for password in passwords if password]

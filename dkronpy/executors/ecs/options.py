@@ -2,7 +2,7 @@
 
 from typing import Annotated, Any, Literal, cast
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import ExecutorOptions
 
 Json = dict[str, Any]
@@ -45,7 +45,7 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
             raise ValueError("subnet: is empty, but securityGroup needs it: write the id of a subnet")
         if self.max_attempts < 0:
             raise ValueError("maxAttempts: must not be negative")
-        if self.taskdef_body and not find_secret_names(self.taskdef_body):
+        if self.taskdef_body and not has_placeholders(self.taskdef_body):
             try:
                 read_definition(self.taskdef_body)
             except ValueError as error:

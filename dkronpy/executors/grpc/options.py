@@ -7,8 +7,8 @@ from typing import Annotated, Final
 
 import msgspec
 
-from dkronpy.core.values.environment import find_secret_names
 from dkronpy.core.values.go_pattern import PatternError, matches_go_pattern
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.publisher import TlsOptions
 from dkronpy.plugins.options import Duration
 
@@ -32,7 +32,7 @@ class GrpcOptions(TlsOptions, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not find_secret_names(self.url) and not URL_PATTERN.fullmatch(self.url):
+        if not has_placeholders(self.url) and not URL_PATTERN.fullmatch(self.url):
             example = "localhost:9000/shop.Orders/Ship"
             raise ValueError(f"url: is not HOST:PORT/PACKAGE.SERVICE/METHOD: write it as {example}")
         if not 0 <= self.code <= 16:
@@ -58,7 +58,7 @@ def _parse_header(line: str) -> tuple[str, str | bytes]:
         raise ValueError(f'headers: {line[:80]!r} is not metadata: write "name: value", in ASCII')
     name = header[1].lower()
     value = header[2]
-    if not name.endswith("-bin") or find_secret_names(value):
+    if not name.endswith("-bin") or has_placeholders(value):
         return name, value
     try:
         return name, base64.b64decode(value)

@@ -3,7 +3,7 @@
 import re
 from typing import Annotated, Any, Final, NamedTuple, cast
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Duration, Size
 from dkronpy.util.kubernetes.objects import Object, object_at
@@ -116,9 +116,9 @@ class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
         for name in ("mem_limit", "cpus"):
             if getattr(self, name) < 0:
                 raise ValueError(f"{name}: must not be negative")
-        if self.namespace and not (find_secret_names(self.namespace) or _NAMESPACE_PATTERN.fullmatch(self.namespace)):
+        if self.namespace and not (has_placeholders(self.namespace) or _NAMESPACE_PATTERN.fullmatch(self.namespace)):
             raise ValueError("namespace: must have at most 63 characters of a-z, 0-9 and '-'")
-        if self.template and not find_secret_names(self.template):
+        if self.template and not has_placeholders(self.template):
             try:
                 read_template(self.template)
             except ValueError as error:

@@ -15,11 +15,12 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.transaction import ChangeCount, Row, RowResult, SqlTransaction
+from dkronpy.executors.sql.variables import Statement, split_statement
 from dkronpy.plugins.options import Secret
 from dkronpy.util.spreadsheets import escape_formulas
 
@@ -257,7 +258,7 @@ class SqlOptions(ExecutorOptions, frozen=True):
     url: Annotated[
         str, "The database: sqlite:PATH, postgresql://USER@HOST:PORT/DATABASE or mysql://USER@HOST:PORT/DATABASE."
     ]
-    statement: Annotated[str, "One statement in SQL."]
+    statement: Annotated[str, "One statement in SQL. Each {{var: NAME}} in it is a bound parameter."]
     password: Annotated[Secret, "The password of the database's user, as a secret."] = ""
     format: Annotated[Literal["table", "csv", "json"], "How rows are written. json: one object per line."] = "table"
     limit: Annotated[int, "How many rows are written at most. The statement still runs for all rows."] = 1000
@@ -269,13 +270,17 @@ class SqlOptions(ExecutorOptions, frozen=True):
 
     def __post_init__(self) -> None:
         scheme = self.url.partition(":")[0]
-        if scheme not in MODULES_BY_SCHEME and not find_secret_names(scheme):
+        if scheme not in MODULES_BY_SCHEME and not has_placeholders(scheme):
             # The rest of the URL may hold a password.
             raise ValueError(f"url: {scheme[:20]!r} is not a database: begin with sqlite:, postgresql: or mysql:")
         if self.limit < 1:
             raise ValueError("limit: must be at least 1")
-        if self.fail_if and not find_secret_names(self.fail_if):
+        if self.fail_if and not has_placeholders(self.fail_if):
             parse_condition(self.fail_if)
+        self.split_statement()
+
+    def split_statement(self) -> Statement:
+        return split_statement(self.statement, is_mysql=MODULES_BY_SCHEME.get(self.url.partition(":")[0]) == "mysql")
 
     @property
     def limits_rows(self) -> bool:
@@ -298,13 +303,17 @@ class Sql(Executor[SqlOptions]):
         name = MODULES_BY_SCHEME[self.options.url.partition(":")[0]]
         if name in _DRIVER_PACKAGES and (missing := missing_package(_DRIVER_PACKAGES[name], name)):
             raise Failed(missing)
+        try:
+            statement = self.options.split_statement().bind(self.context.variables)
+        except ValueError as error:
+            raise Failed(str(error)) from error
         transaction: SqlTransaction
         async with import_module(f"dkronpy.executors.sql.{name}").transaction(self.options) as transaction:
             changed: ChangeCount | None = None
             try:
                 if self.options.limits_rows:
-                    await transaction.prepare_for_limit(self.options.statement)
-                result = await transaction.execute(self.options.statement)
+                    await transaction.prepare_for_limit(statement.render())
+                result = await transaction.execute(statement)
                 if isinstance(result, ChangeCount):
                     changed = result
                 await self._handle_result(transaction, result)

@@ -13,6 +13,7 @@ from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.mysql_words import find_changed_tables, split_statements
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
+from dkronpy.executors.sql.variables import Statement
 from dkronpy.storage.history.mysql.history import connect_options
 from dkronpy.util.tasks import shielded
 
@@ -110,16 +111,27 @@ class _MysqlTransaction(SqlTransaction):
         await self._read(self._skip_rest())
         self._ended = True
 
-    async def execute(self, statement: str) -> RowResult | ChangeCount:
-        self._statement = statement
+    async def execute(self, statement: Statement) -> RowResult | ChangeCount:
+        self._statement = sql = statement.render()
+        if statement.parameters:
+            sql = await self._prepare(statement)
         self._nothing_to_undo = False
-        count = await self._read(self._cursor.execute(statement))
+        count = await self._read(self._cursor.execute(sql))
         columns: Sequence[Sequence[str]] | None = self._cursor.description
         if columns is not None:
             return RowResult([column[0] for column in columns], self._fetch_batches())
         self._changed_rows = count
         await self._finish()
         return ChangeCount(self._changed_rows)
+
+    async def _prepare(self, statement: Statement) -> str:
+        """Prepare a statement on the server, and return what executes it. The driver would only escape the values."""
+        names = [f"@dkron_{index}" for index in range(len(statement.parameters))]
+        async with self._connection.cursor() as cursor:
+            for name, parameter in zip(names, statement.parameters, strict=True):
+                await cursor.execute(f"SET {name} = %s", (parameter.value,))
+            await cursor.execute("PREPARE dkron FROM %s", (statement.render(),))
+        return f"EXECUTE dkron USING {', '.join(names)}"
 
     async def count_rows(self, reported: int | None) -> int | None:
         if not self._limited:

@@ -12,6 +12,7 @@ from asyncpg.transaction import Transaction as Changes
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
+from dkronpy.executors.sql.variables import Statement
 from dkronpy.util.tls.outgoing import explain_connection_error
 
 _TIMEOUT_SECONDS: Final = 30  # for opening and for closing a connection
@@ -94,19 +95,30 @@ class _PostgresTransaction(SqlTransaction):
         # The counters are not added up, so that a row that is moved to another table counts once.
         return max(reported or 0, *map(operator.sub, await self._read_counters(), self._counters_before))
 
-    async def execute(self, statement: str) -> RowResult | ChangeCount:
-        prepared = await self._connection.prepare(statement, name="")
+    async def execute(self, statement: Statement) -> RowResult | ChangeCount:
+        sql = await self._render(statement)
+        values = [parameter.value for parameter in statement.parameters]
+        prepared = await self._connection.prepare(sql, name="")
         if columns := prepared.get_attributes():
-            return RowResult([column.name for column in columns], _fetch_batches(prepared))
+            return RowResult([column.name for column in columns], _fetch_batches(prepared, values))
         try:
-            await prepared.fetch()
+            await prepared.fetch(*values)
             status = prepared.get_statusmsg()
         except _NEEDS_AUTOCOMMIT_ERRORS:
             self._allow_no_transaction()
             await self._transaction.rollback()
-            status = await self._connection.execute(statement)
+            status = await self._connection.execute(sql, *values)
         count = status.rpartition(" ")[2]
         return ChangeCount(int(count) if count.isdecimal() else None)
+
+    async def _render(self, statement: Statement) -> str:
+        """Return SQL whose parameters are texts, which the server converts to the types that it expects there."""
+        sql = statement.render(lambda index: f"${index + 1}")
+        if not statement.parameters:
+            return sql
+        ids = ",".join(str(type.oid) for type in (await self._connection.prepare(sql, name="")).get_parameters())
+        ((types,),) = await self._fetch(f"SELECT ARRAY(SELECT format_type(unnest('{{{ids}}}'::oid[]), -1))")
+        return statement.render(lambda index: f"CAST(${index + 1}::text AS {types[index]})")
 
     async def commit(self) -> None:
         if not self._connection.is_in_transaction():
@@ -120,7 +132,7 @@ class _PostgresTransaction(SqlTransaction):
             raise
 
 
-async def _fetch_batches(prepared: asyncpg.PreparedStatement) -> AsyncIterator[Sequence[Row]]:
-    cursor = await prepared.cursor()
+async def _fetch_batches(prepared: asyncpg.PreparedStatement, values: Sequence[str]) -> AsyncIterator[Sequence[Row]]:
+    cursor = await prepared.cursor(*values)
     while batch := await cursor.fetch(FETCH_BATCH_ROWS):
         yield [tuple(row) for row in batch]

@@ -1,6 +1,7 @@
 """Runs the statement of an `sql` job on an SQLite file."""
 
 import asyncio
+import re
 import sqlite3
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
@@ -12,9 +13,13 @@ from dkronpy.executors.contract import Failed
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
+from dkronpy.executors.sql.variables import Parameter, Statement
 from dkronpy.util.tasks import shielded
 
 _BUSY_TIMEOUT_SECONDS: Final = 10
+_NUMBER_PATTERN: Final = re.compile(r"0|-?[1-9][0-9]*|-?(?:[1-9][0-9]*|0(?!\.0000))\.[0-9]*[1-9]")
+_MAX_NUMBER_CHARS: Final = 15
+"""SQLite writes a number with at most this many digits."""
 
 
 @asynccontextmanager
@@ -42,6 +47,14 @@ def _open(name: str) -> sqlite3.Connection:
     return connection
 
 
+def _to_value(parameter: Parameter) -> str | float:
+    """Return a number for an unquoted parameter that reads back the same. To SQLite, any text is more than a number."""
+    text = parameter.value
+    if parameter.is_quoted or len(text) > _MAX_NUMBER_CHARS or not _NUMBER_PATTERN.fullmatch(text):
+        return text
+    return float(text) if "." in text else int(text)
+
+
 class _SqliteTransaction(SqlTransaction):
     def __init__(self, connection: sqlite3.Connection, cursor: sqlite3.Cursor) -> None:
         self._connection = connection
@@ -57,20 +70,21 @@ class _SqliteTransaction(SqlTransaction):
             await asyncio.gather(task, return_exceptions=True)
             raise
 
-    async def execute(self, statement: str) -> RowResult | ChangeCount:
+    async def execute(self, statement: Statement) -> RowResult | ChangeCount:
         cursor = self._cursor
+        sql, values = statement.render(), [*map(_to_value, statement.parameters)]
         try:
-            await self._run_in_thread(cursor.execute, statement)
+            await self._run_in_thread(cursor.execute, sql, values)
         except sqlite3.OperationalError as error:
             if "within a transaction" not in str(error):  # VACUUM, among others
                 raise
             self._allow_no_transaction()
             cursor.execute("ROLLBACK")
-            await self._run_in_thread(cursor.execute, statement)
+            await self._run_in_thread(cursor.execute, sql, values)
         if cursor.description:
             return RowResult([column[0] for column in cursor.description], self._fetch_batches())
         # Python's `rowcount` misses the changes of a statement that begins with WITH.
-        if base.find_first_word(statement) not in ("insert", "update", "delete", "replace", "with"):
+        if base.find_first_word(sql) not in ("insert", "update", "delete", "replace", "with"):
             return ChangeCount(None)
         # A statement on a view changes nothing itself: its triggers do, and only the total includes them.
         direct, total = cursor.execute("SELECT changes(), total_changes()").fetchone()

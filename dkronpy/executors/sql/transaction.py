@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from dkronpy.executors.contract import Failed
+from dkronpy.executors.sql.variables import Statement
 
 FETCH_BATCH_ROWS: Final = 1000
 
@@ -43,7 +44,7 @@ class SqlTransaction(ABC):
         self._limited = True
 
     @abstractmethod
-    async def execute(self, statement: str) -> RowResult | ChangeCount: ...
+    async def execute(self, statement: Statement) -> RowResult | ChangeCount: ...
 
     async def count_rows(self, reported: int | None) -> int | None:
         """Return the number of rows for `fail_if`, or None if it is unknown. `reported` is the number in the result of

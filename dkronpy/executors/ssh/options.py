@@ -3,7 +3,7 @@
 import re
 from typing import Annotated, Final, NamedTuple
 
-from dkronpy.core.values.environment import find_secret_names
+from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import PrivateKey, Secret
 
@@ -31,7 +31,7 @@ class SshOptions(ExecutorOptions, frozen=True):
     ] = True
 
     def __post_init__(self) -> None:
-        if not find_secret_names(self.host):
+        if not has_placeholders(self.host):
             parse_address(self.host)
 
 

@@ -14,7 +14,7 @@ from typing import Final, Self
 import msgspec
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.values.environment import find_secret_names, options_with_secrets
+from dkronpy.core.values.placeholders import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import DAY, TimeNs
 
 

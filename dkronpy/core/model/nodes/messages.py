@@ -10,8 +10,10 @@ import msgspec
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState, Usage
+from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES
 from dkronpy.core.options.options import PluginDescription
-from dkronpy.core.values.environment import find_secret_names, options_with_secrets
+from dkronpy.core.values.filling import Values
+from dkronpy.core.values.placeholders import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import SECOND, TimeNs
 
 # ---- Dispatches, and what nodes report about them.
@@ -50,6 +52,12 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
     @property
     def key(self) -> ExecutionKey:
         return ExecutionKey(self.job, self.run_id, self.attempt, self.node)
+
+    @property
+    def values(self) -> Values:
+        """What the placeholders in `config` stand for. An automatic variable that doesn't apply to the run is empty."""
+        variables = {**dict.fromkeys(AUTOMATIC_VARIABLES, ""), **self.chain_env, **self.env, **self.overrides}
+        return Values(self.secrets, variables, self.env.keys() - AUTOMATIC_VARIABLES - self.overrides.keys())
 
     @property
     def secret_names(self) -> set[str]:

@@ -2,13 +2,8 @@
 
 import pytest
 
-from dkronpy.core.values.environment import (
-    as_env,
-    fill_placeholders,
-    find_secret_names,
-    format_environment,
-    parse_environment,
-)
+from dkronpy.core.values.environment import as_env, format_environment, parse_environment
+from dkronpy.core.values.placeholders import fill_placeholders, find_secret_names
 
 
 @pytest.mark.parametrize(
