@@ -69,6 +69,7 @@ _JOB_SUBCOMMAND_MODULES: Final = (
     "jobs.create",
     "jobs.edit",
     "runs.triggers",
+    "runs.trials",
     "runs.reruns",
     "runs.logs",
     "jobs.apply",

@@ -68,7 +68,9 @@ class FileJob(NamedTuple):
 
 def expand_job(job: Mapping[str, Any]) -> Fields:
     """Return a job with its options in `executor_config`, and with what follows from them. Raises ShortFormError."""
-    expanded = _nest(Part((), job), tuple(OPTIONS))
+    expanded = without_extensions(_nest(Part((), job), tuple(OPTIONS)))
+    if isinstance(job.get("description"), str):
+        expanded["notes"] = "\n\n".join(filter(None, (expanded.pop("description"), str(job.get("notes") or ""))))
     executor = _find_executor(job)
     config = expanded.get("executor_config")
     command = job.get("command")
@@ -85,6 +87,20 @@ def expand_job(job: Mapping[str, Any]) -> Fields:
         if any(field in ALL_OPTIONS for field in fields):
             expanded["intended"] = [f"executor_config.{each}" if each in ALL_OPTIONS else each for each in fields]
     return expanded
+
+
+def is_long_form(job: Mapping[str, Any]) -> bool:
+    """A quick check that `expand_job` has nothing to do."""
+    return job.keys().isdisjoint((*ALL_OPTIONS, "description")) and not any(map(_is_extension, job))
+
+
+def without_extensions(fields: Mapping[str, Any]) -> Fields:
+    """Remove the keys that are for other programs, or hold YAML's anchors."""
+    return {key: value for key, value in fields.items() if not _is_extension(key)}
+
+
+def _is_extension(key: object) -> bool:
+    return key == "$schema" or str(key).startswith("x-")
 
 
 def _is_manual(job: Mapping[str, Any]) -> bool:

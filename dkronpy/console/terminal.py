@@ -11,6 +11,7 @@ from functools import cached_property
 from itertools import accumulate
 from typing import Any, Final, Self
 
+from dkronpy.core.values.times import spell_day
 from dkronpy.core.values.units import format_approximate_duration, parse_period
 
 # ---- The terminal that standard output is connected to: its size and colours, and how texts fit on it.
@@ -132,7 +133,9 @@ class ProgressLine:
 
 # ---- Parse times on the command line, and format times and durations for people.
 
-TIME_FORMATS_HELP = "RFC 3339, a local time like 2026-11-21T07:30, a duration back (2h) or ahead (+2h), or now"
+TIME_FORMATS_HELP = (
+    "RFC 3339, a local time like 2026-11-21T07:30, a duration back (2h) or ahead (+2h), yesterday, today or now"
+)
 
 
 def is_date(text: str) -> bool:
@@ -142,7 +145,7 @@ def is_date(text: str) -> bool:
 def parse_user_time(text: str, now: datetime, *, end: bool = False) -> str:
     """Parse a time in one of the forms of `TIME_FORMATS_HELP`, and return it as RFC 3339 in UTC. As the `end` of a
     period, a date includes its whole day. Raises ValueError."""
-    stripped = text.strip()
+    stripped = spell_day(text.strip(), now.astimezone().date())
     try:
         if stripped == "now":
             time = now

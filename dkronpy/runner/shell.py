@@ -21,7 +21,8 @@ from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VARIABLE, find_file_options
 from dkronpy.core.options.executors import HostedConfig
 from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS, ProcessLimits
-from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig
+from dkronpy.core.options.shell import HOME_PATTERN, SHELL_DESCRIPTION, ShellConfig, expand_home
+from dkronpy.core.values.passwords import list_passwords
 from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.runner import command
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
@@ -31,12 +32,12 @@ from dkronpy.runner.directories import RunDirectories
 from dkronpy.runner.invocation import build_argv, job_name, merge_job_variables, select_public_variables
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.run_files import RunFiles
-from dkronpy.runner.secret_values import KEY_VARIABLE
+from dkronpy.runner.secret_values import KEY_VARIABLE, fill_overrides
 from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.system import process
 from dkronpy.runner.system.cgroups import RunCgroup
 from dkronpy.runner.system.delegation import require_controllers
-from dkronpy.runner.system.env_file import read_env_file
+from dkronpy.runner.system.env_file import fill_env, read_env_file
 from dkronpy.runner.system.libc import create_memory_file
 from dkronpy.runner.system.mounts import Mounts, touches_drive
 from dkronpy.runner.system.priority import OomScore, apply_limits
@@ -70,6 +71,25 @@ _SCRIPT_COMMAND: Final = (sys.executable, "-I", "-S", "-X", "utf8", command.__fi
 _SHEBANG_PATTERN: Final = re.compile(rb"#![ \t]*(\S+)")
 
 
+class PreparedStart(NamedTuple):
+    """A start with all that only the node knows. `passwords` come from its files, and must be masked."""
+
+    login: JobUser
+    dispatch: Dispatch
+    config: ShellConfig
+    passwords: list[str]
+
+
+def needs_preparing(config: ShellConfig) -> bool:
+    return bool(needs_user_lookup(config) or config.env_file or config.depends_on_node)
+
+
+def _with_home(config: ShellConfig, home: str, *, is_data_dir: bool) -> ShellConfig:
+    """Replace `~` in the paths. The data directory is no place to start in, even if it is the home."""
+    cwd = "" if is_data_dir and HOME_PATTERN.fullmatch(config.cwd.rstrip("/")) else expand_home(config.cwd, home)
+    return msgspec.structs.replace(config, cwd=cwd, env_file=expand_home(config.env_file, home))
+
+
 class Launcher:
     """Starts commands. `base` is the environment that the jobs of the agent's own user inherit."""
 
@@ -83,14 +103,20 @@ class Launcher:
         self._mounts = Mounts()
         self._oom_score = OomScore()
 
-    async def prepare(self, config: ShellConfig, dispatch: Dispatch) -> JobUser:
-        """Look up the job's user and read its `env_file`, which may both hang. Raises NotStartedError."""
+    async def prepare(self, config: ShellConfig, dispatch: Dispatch) -> PreparedStart:
+        """Look up the job's user and read its files, which may both hang. Raises NotStartedError."""
         login = await look_up_user(config) if needs_user_lookup(config) else JobUser()
-        if not config.env_file:
-            return login
-        inherited = {**self._inherited_env(config, login), **login.variables, **dispatch.chain_env}
-        inherited |= merge_job_variables(config, dispatch)
-        return login._replace(file_variables=await read_env_file(config, login.account, inherited))
+        inherited = {**self._inherited_env(config, login), **login.variables}
+        passwords: list[str] = []
+        if config.depends_on_node:
+            home = login.variables.get("HOME", self._home)
+            config = _with_home(config, home, is_data_dir=home == str(self._directories.data_dir))
+            env, passwords = await fill_env(config, dispatch, login.account, inherited | {"HOME": home})
+            config, dispatch = msgspec.structs.replace(config, env=env), fill_overrides(dispatch)
+        if config.env_file:
+            inherited |= dispatch.chain_env | merge_job_variables(config, dispatch)
+            login = login._replace(file_variables=await read_env_file(config, login.account, inherited))
+        return PreparedStart(login, dispatch, config, passwords + list_passwords(login.file_variables))
 
     async def receive_parent_files(self, config: ShellConfig, dispatch: Dispatch, login: JobUser) -> None:
         """Raises NotStartedError."""

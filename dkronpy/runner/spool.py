@@ -7,6 +7,7 @@ import logging
 import os
 import select
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
@@ -17,6 +18,7 @@ import msgspec
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
 from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.output_marks import OutputMarks
+from dkronpy.runner.added_masks import AddedMasks, has_mark
 from dkronpy.runner.secret_values import SecretMask
 from dkronpy.runner.slots import list_slots
 from dkronpy.runner.system.output_file import OutputFile
@@ -144,6 +146,9 @@ class SpoolOutput:
         """The file in the run's directory that has the output, too."""
         self.mask: SecretMask | None = None
         """Hides the execution's secrets. None if it has none."""
+        self.on_mask_added: Callable[[], None] | None = None
+        """Is called when the job first adds a value to the mask. With None, it can't add any."""
+        self._added_masks: AddedMasks | None = None
 
     @classmethod
     def resume(cls, directory: Path | str, segment_bytes: int = SEGMENT_BYTES) -> SpoolOutput:
@@ -229,7 +234,16 @@ class SpoolOutput:
 
     def append(self, data: bytes) -> None:
         """Write output of the job."""
-        self._write(data if self.mask is None else self.mask.feed(data))
+        if self.mask is None and not self._adds_mask(data):
+            self._write(data)
+            return
+        mask = self.mask = self.mask or SecretMask(())
+        if self._added_masks is None and self.on_mask_added is not None:
+            self._added_masks = AddedMasks(self.tail, self.on_mask_added)
+        self._write(mask.feed(data) if self._added_masks is None else self._added_masks.feed(data, mask))
+
+    def _adds_mask(self, data: bytes) -> bool:
+        return self.on_mask_added is not None and has_mark(self.tail, data)
 
     def _write(self, data: bytes) -> None:
         if not data:
@@ -273,7 +287,10 @@ class SpoolOutput:
         return b"" if self._marks is None else self._marks.encode()
 
     def close(self) -> None:
+        self.on_mask_added = None
         if self.mask is not None:
+            if self._added_masks is not None:
+                self._added_masks.end_line(self.mask)
             self._write(self.mask.feed(b"", last=True))
         self._close_segment()
         if self.copy is not None:
@@ -328,6 +345,10 @@ class SpoolOutput:
             data = os.read(pipe, limit)
         else:
             data = os.pread(self._fd, moved, self.size - self._segment_start)
+            if self._adds_mask(data):
+                os.ftruncate(self._fd, self.size - self._segment_start)
+                self.append(data)
+                return moved
         self.size += len(data)
         self._track_output(data)
         return len(data)

@@ -51,7 +51,7 @@ _MAX_LEASE_DELAY_SECONDS: Final = 1.0
 _OUTPUT_CUT_NOTE: Final = "output cut here: 10 s after the job ended, a process that it left behind was still writing"
 _CANNOT_MASK_NOTE: Final = (
     "further output is left out: the runner died, and the next one can't mask the job's secrets, because the job has "
-    "removed DKRON_RUN_KEY from its environment"
+    "used ::add-mask::, or has removed DKRON_RUN_KEY from its environment"
 )
 _NODE_FAULT_ERRNOS: Final = frozenset(
     {errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO}

@@ -126,7 +126,7 @@ class Placements:
 
 def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
     """Return a function that warns, as (field, message), if all of a job's nodes refuse it."""
-    if not any(member.limits is not None for member in services.cluster.members()):
+    if not any(member.limits is not None or member.is_outdated for member in services.cluster.members()):
         return lambda _job: []
     candidates = candidates_of(services)
 

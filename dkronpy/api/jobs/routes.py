@@ -11,6 +11,7 @@ from aiohttp.web import Request, Response
 
 from dkronpy.api.base import requests, responses
 from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
+from dkronpy.api.base.days import with_days
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
 from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.job_json import NEVER
@@ -224,7 +225,8 @@ class JobRoutes(ContextResource, tag="jobs"):
 
         def trigger(job: Job, now: TimeNs) -> TriggerRecord:
             check_environment(request, job, spec.env)
-            record = to_trigger(spec, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
+            dated = with_days(spec, job, now)
+            record = to_trigger(dated, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
             return msgspec.structs.replace(record, traceparent=traceparent_of(request))
 
         run_id = await self._catalog.requests.trigger(name, trigger)

@@ -8,6 +8,7 @@ from aiohttp.web import Request, Response
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import author_of, check_environment
+from dkronpy.api.base.days import with_days
 from dkronpy.api.base.idempotency import result_gone
 from dkronpy.api.base.parameters import InBody, JobName
 from dkronpy.api.base.responses import HttpError, respond
@@ -192,7 +193,9 @@ class RerunRoutes(ContextResource, tag="jobs"):
             check_environment(request, job, env)
             usable = self._context.usable_secrets(request)
         trigger = TriggerSpec(parameters=spec.parameters, env=env)
-        return to_trigger(trigger, job.parameters, now=self._now(), by="", usable_secrets=usable).env
+        return to_trigger(
+            with_days(trigger, job, self._now()), job.parameters, now=self._now(), by="", usable_secrets=usable
+        ).env
 
     def _find_warnings(self, job: Job, run: Run) -> Iterator[str]:
         if lost := [one.node for one in run.last_attempts() if one.state is ExecutionState.LOST]:

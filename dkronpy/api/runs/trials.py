@@ -6,6 +6,7 @@ import msgspec
 from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of, raise_refusals
+from dkronpy.api.base.days import with_days
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse, respond
@@ -61,7 +62,7 @@ class TrialRoutes(ContextResource, tag="jobs"):
         document = {**data, "schedule": data.get("schedule") or "@manually"}
         job = validate_job(document, Dialect.OWN, self._context.known_names(request), now=self._now(), old=old)
         raise_refusals(scope.refusals(self._mirror.definitions.get(job.name), job))
-        spec = parse_trigger({"type": "trial", "parameters": data.get("values")})
+        spec = with_days(parse_trigger({"type": "trial", "parameters": data.get("values")}), job, self._now())
         usable = self._context.usable_secrets(request)
         trigger = to_trigger(spec, job.parameters, now=self._now(), by=author_of(request), usable_secrets=usable)
         self._check_can_run(job)

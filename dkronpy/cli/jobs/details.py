@@ -183,8 +183,9 @@ def _describe_notifications(notify: dict[str, Any]) -> Iterator[Detail]:
 
 
 def _describe_parameter(parameter: dict[str, Any]) -> str:
-    """Return a parameter on one line: its type, choices, default and description."""
+    """Return a parameter on one line: its type, limits, default and description."""
     choices = f" of {', '.join(parameter['choices'])}" if parameter["choices"] else ""
+    limits = "".join(f", {limit} {parameter[limit]}" for limit in ("pattern", "min", "max") if parameter.get(limit))
     default = ", required" if parameter["default"] is None else f", default {parameter['default']!r}"
     about = f": {parameter['description']}" if parameter["description"] else ""
-    return f"{parameter['type']}{choices}{default}{about}"
+    return f"{parameter['type']}{choices}{limits}{default}{about}"

@@ -157,7 +157,7 @@ def _parse_job(name: str, text: str) -> dict[str, Any]:
     from dkronpy.util.files.documents import parse_single_document
 
     try:
-        job = parse_single_document(text)
+        job = parse_single_document(text, has_jobs=True)
     except ValueError as error:
         raise InvalidJobError([("", str(error))]) from error
     if not isinstance(job, dict):

@@ -1,12 +1,14 @@
 """Implements `dkron job backfill` and `dkron backfill`. A backfill runs a job for past fires."""
 
 from argparse import Namespace
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from dkronpy.console.context import CommandContext
 from dkronpy.console.output import Column, Listing, OutputFormat, state_style
 from dkronpy.console.parser import CommandParser, add_count, add_flag, add_time, parse_time
 from dkronpy.console.terminal import format_relative, format_time, is_date
+from dkronpy.core.values.times import spell_day
 from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
@@ -44,7 +46,8 @@ def add_commands(commands: CommandParser) -> None:
 
 def _parse_bound(text: str) -> str:
     """Leave a date to the server, which knows the job's time zone."""
-    return text if is_date(text) else parse_time(text)
+    day = spell_day(text, datetime.now().astimezone().date())
+    return day if is_date(day) else parse_time(text)
 
 
 def start_backfill(context: CommandContext, arguments: Namespace) -> None:

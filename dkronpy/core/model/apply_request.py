@@ -16,7 +16,7 @@ from dkronpy.core.values.fields import (
 class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
     """Jobs to create or change. Each job and calendar is validated separately later, so they are untyped here.
 
-    A dry run assumes that `calendars`, `channels`, `groups`, `roles` and `secrets` will exist."""
+    A dry run assumes that `calendars`, `channels`, `groups`, `roles`, `secrets` and `variables` will exist."""
 
     jobs: List[Any]
     dry_run: bool = False
@@ -25,6 +25,7 @@ class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
     groups: List[Text] = ()
     roles: List[Name] = ()
     secrets: List[Name] = ()
+    variables: List[Text] = ()
     strict: bool = False
     applied_set: Name | None = None
     prune: bool = False
@@ -36,5 +37,6 @@ class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
             raise ValueError("prune needs applied_set, because it only removes the jobs of that set")
         if (self.delete or self.force) and not self.prune:
             raise ValueError("delete and force are only for prune")
-        if (self.calendars or self.channels or self.groups or self.roles or self.secrets) and not self.dry_run:
-            raise ValueError("calendars, channels, groups, roles and secrets are only for dry_run: write them first")
+        assumed = ("calendars", "channels", "groups", "roles", "secrets", "variables")
+        if not self.dry_run and (given := [field for field in assumed if getattr(self, field)]):
+            raise ValueError(f"{given[0]} are only for dry_run: write them first")

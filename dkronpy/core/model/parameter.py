@@ -3,17 +3,22 @@
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence
+from decimal import Decimal
 from enum import StrEnum
 from typing import Annotated, Any, Final
 
-from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema
+import msgspec
+from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
-from dkronpy.core.values.document import Document
+from dkronpy.core.values.document import READ_ONLY, Document
 from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, EnvName, List, SpecError, Text, check_env_value
+from dkronpy.core.values.go_pattern import PatternError, compile_go_pattern, matches_go_pattern
 from dkronpy.core.values.placeholders import as_placeholder
 from dkronpy.core.values.scalars import INTEGER_PATTERN, as_bool, as_text, describe_type
+from dkronpy.core.values.times import parse_date
 
 MAX_PARAMETER_CHARS: Final = 10_000
+_WHOLE_TEXT: Final = r"\A(?:{})\z"
 _NUMBER_PATTERN: Final = re.compile(r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?")
 
 
@@ -25,6 +30,8 @@ class ParameterType(StrEnum):
     NUMBER = "number"
     BOOLEAN = "boolean"
     """`true` or `false`."""
+    DATE = "date"
+    """A day such as `2027-01-31`. Whoever starts a run may also write `today` or `yesterday`."""
 
 
 def _validate_declared_value(value: Any, info: ValidationInfo) -> str:
@@ -32,6 +39,17 @@ def _validate_declared_value(value: Any, info: ValidationInfo) -> str:
     if "name" not in info.data and "type" not in info.data:
         return ""
     return _convert(info.data.get("type", ParameterType.STRING), value)
+
+
+def _check_pattern(pattern: str) -> str:
+    try:
+        for expression in (pattern, _WHOLE_TEXT.format(pattern)) if pattern else ():
+            compile_go_pattern(expression)
+    except PatternError as error:
+        raise ValueError(
+            f"is not a regular expression as in Go ({error}): write one such as [A-Z]{{2}}-[0-9]+"
+        ) from None
+    return pattern
 
 
 _Value = Annotated[str, BeforeValidator(_validate_declared_value), WithJsonSchema({}, "validation")]
@@ -48,8 +66,43 @@ class Parameter(Document, frozen=True, gc=False, omit_defaults=True):
     """The value if the trigger gives none. It is required if the job also runs on a schedule or after parents."""
     choices: Annotated[List[_Value], Field(max_length=MAX_MAP_ENTRIES)] = ()
     """The allowed values. By default, any value of the type is allowed."""
+    pattern: Annotated[Text, AfterValidator(_check_pattern)] = ""
+    """A regular expression, as in Go, that the whole value must match."""
+    min: _Value | None = None
+    """The lowest allowed number or the earliest allowed date."""
+    max: _Value | None = None
+    """The highest allowed number or the latest allowed date."""
     description: Text = ""
     """Help for the people who run the job."""
+    is_date: Annotated[bool, READ_ONLY] = False
+    """A date is stored as a string with this flag, because 0.5.0 can't read a job with an unknown type."""
+
+    def __post_init__(self) -> None:
+        if self.type is ParameterType.DATE:
+            msgspec.structs.force_setattr(self, "type", ParameterType.STRING)
+            msgspec.structs.force_setattr(self, "is_date", True)
+
+    @property
+    def value_type(self) -> ParameterType:
+        return ParameterType.DATE if self.is_date else self.type
+
+    @property
+    def has_new_limits(self) -> bool:
+        """Whether 0.5.0 would accept values that the parameter doesn't allow."""
+        return bool(self.is_date or self.pattern or self.min or self.max)
+
+    def check(self) -> None:
+        if (self.min or self.max) and self.value_type in (ParameterType.STRING, ParameterType.BOOLEAN):
+            raise ValueError("min and max need the type integer, number or date: write one, or use pattern")
+        if self.min and self.max and _is_less(self, self.max, self.min):
+            raise ValueError("min is more than max: swap them")
+
+    def to_document(self) -> dict[str, Any]:
+        return super().to_document() | {"type": self.value_type.value}
+
+
+def _is_less(parameter: Parameter, left: str, right: str) -> bool:
+    return left < right if parameter.is_date else Decimal(left) < Decimal(right)
 
 
 def with_defaults(parameters: Sequence[Parameter], env: dict[str, str]) -> dict[str, str]:
@@ -62,9 +115,15 @@ def with_defaults(parameters: Sequence[Parameter], env: dict[str, str]) -> dict[
 def validate_parameter_value(parameter: Parameter, value: object) -> str:
     """Return the text that a run gets for `value`, which is a string or a JSON value of the parameter's type. Raises
     ValueError that says what is allowed."""
-    text = _convert(parameter.type, value)
+    text = _convert(parameter.value_type, value)
     if parameter.choices and text not in parameter.choices:
         raise ValueError(f"must be one of {', '.join(parameter.choices)}, not {text[:40]!r}")
+    if parameter.pattern and not matches_go_pattern(_WHOLE_TEXT.format(parameter.pattern), text):
+        raise ValueError(f"must match {parameter.pattern}, which {text[:40]!r} does not")
+    if parameter.min and _is_less(parameter, text, parameter.min):
+        raise ValueError(f"must be at least {parameter.min}, not {text[:40]}")
+    if parameter.max and _is_less(parameter, parameter.max, text):
+        raise ValueError(f"must be at most {parameter.max}, not {text[:40]}")
     return text
 
 
@@ -90,7 +149,7 @@ def build_trigger_env(
             if name in values or name in env:
                 run_env[name] = validate_parameter_value(parameter, values[name] if name in values else env[name])
             elif parameter.default is None:
-                description, _ = _TYPES[parameter.type]
+                description, _ = _TYPES[parameter.value_type]
                 errors.append((f"parameters.{name}", f"is missing: it is {description}"))
         except ValueError as error:
             errors.append((field, str(error)))
@@ -165,6 +224,15 @@ def _convert_boolean(value: object) -> str:
     raise ValueError(f"must be true or false, not {_describe(value)}")
 
 
+def _convert_date(value: object) -> str:
+    if value in ("today", "yesterday"):
+        raise ValueError(f"can only be {value} when you start a run: write a date, or use the variable SCHEDULE_DATE")
+    try:
+        return parse_date(value if isinstance(value, str) else "").isoformat()
+    except ValueError:
+        raise ValueError(f"must be a date, such as 2027-01-31, not {_describe(value)}") from None
+
+
 def _describe(value: object) -> str:
     is_huge = isinstance(value, int) and value.bit_length() > 1000  # Python may refuse to write it in decimal.
     return repr(value)[:40] if isinstance(value, str | int | float) and not is_huge else describe_type(value)
@@ -175,4 +243,5 @@ _TYPES: Final[dict[ParameterType, tuple[str, Callable[[object], str]]]] = {
     ParameterType.INTEGER: ("an integer", _convert_integer),
     ParameterType.NUMBER: ("a number", _convert_number),
     ParameterType.BOOLEAN: ("true or false", _convert_boolean),
+    ParameterType.DATE: ("a date", _convert_date),
 }

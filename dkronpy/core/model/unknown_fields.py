@@ -21,7 +21,7 @@ _Object = dict[Any, Any]
 MAX_REPORTED_FIELDS: Final = 50
 _MAX_FIELD_NAME_CHARS: Final = 64
 _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
-    "displayname": ("description", "title"),
+    "displayname": ("title",),
     "owner_email": ("email",),
     "metadata": ("annotations", "labels"),
     "disabled": ("suspend",),
@@ -64,7 +64,7 @@ _OPPOSITES: Final = dict.fromkeys(_ENABLED_NAMES, "disabled") | dict.fromkeys(_V
 """Other systems' names for boolean fields that mean the opposite of ours."""
 _SAFEGUARDS: Final = frozenset({"dry", "dryrun", "job", "jobs", "node", "nodes", "preview", "simulate", "validateonly"})
 """Names with which users expect a write to change less, or nothing."""
-_NOTES: Final = frozenset({"annotations", "description", "labels", "title"})
+_NOTES: Final = frozenset({"annotations", "labels", "title"})
 """Synonyms that only annotate a job, so it runs the same without them."""
 _NEAR_MISS_SIMILARITY: Final = 0.8
 

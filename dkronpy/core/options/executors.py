@@ -88,6 +88,11 @@ def _check_built_in(executor: str, config: tuple[tuple[str, str], ...]) -> Probl
     return []
 
 
+def needs_variables(executor: str, config: Mapping[str, str]) -> bool:
+    """Whether a run needs the variables that describe it. A call has no process, and most calls name none."""
+    return executor != HTTP_DESCRIPTION.name or uses_variables(config)
+
+
 def needs_this_release(executor: str, config: Mapping[str, str]) -> bool:
     """Whether the last release would misread the options: it would send a placeholder as text, or print a secret."""
     text = "".join(config.values())

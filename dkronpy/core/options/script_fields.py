@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from dkronpy.client.short_form import ALL_OPTIONS, OPTIONS, ShortFormError, expand_job
+from dkronpy.client.short_form import ALL_OPTIONS, OPTIONS, ShortFormError, expand_job, is_long_form
 from dkronpy.core.values.fields import SpecError
 
 _SCRIPT_FIELDS: Final = ("script", "script_file")
@@ -22,7 +22,7 @@ def is_file_name(script: object) -> bool:
 
 def to_long_form(job: dict[str, Any]) -> dict[str, Any]:
     """Return a job's JSON object as it is stored, with all options in `executor_config`. Raises SpecError."""
-    if not job.keys().isdisjoint(ALL_OPTIONS):
+    if not is_long_form(job):
         try:
             job = expand_job(job)
         except ShortFormError as error:

@@ -108,6 +108,10 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     return parsed
 
 
+def expand_home(path: str, home: str) -> str:
+    return HOME_PATTERN.sub(lambda _: home, path)
+
+
 def read_files_limit(config: Mapping[str, str]) -> int:
     """Return how many bytes of files an execution may leave, or 0 for any amount."""
     return OptionReader("executor_config", config).read("files_limit", parse_bytes, DEFAULT_FILES_LIMIT_BYTES)

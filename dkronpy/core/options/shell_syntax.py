@@ -4,7 +4,7 @@ An *operator* ends a command in a shell. Without one, the next command would bec
 `rm -r a && cp b c` deletes `b`. An *expansion*, such as `$HOME` or `*`, only stays as it is written."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 SHELL_FIX: Final = "set executor_config.shell to true, or put plain text in single quotes"
@@ -30,6 +30,9 @@ _SYNTAX_PATTERN: Final = re.compile(
 )
 """Matches within one word."""
 _OPERATOR_ITEM_PATTERN: Final = re.compile(r"\|\|?|&&?|;|<|[0-9&]?>(?!=)\S*")
+_SEPARATOR_FLAG_PATTERN: Final = re.compile(r"-[A-Za-z]{0,3}[dFst]|--?[\w-]{0,30}(?:delim|sep|terminated)[\w-]{0,30}")
+_PATTERN_OPERANDS: Final = {"grep": 1, "egrep": 1, "fgrep": 1, "tr": 2, "expr": 2, "test": 2}
+"""By program, how many of its first operands may be any sign."""
 _FIND_ACTIONS: Final = frozenset({"-exec", "-execdir", "-ok", "-okdir"})
 """The options of `find` whose command ends with the argument `;`."""
 _LOOKALIKE_PATTERN: Final = re.compile(r"(?<![^\s=])(?:[“”„‘‚]|[–—](?=\w))|[\u00a0\u202f\u200b\ufeff]")
@@ -77,10 +80,27 @@ def find_operators(command: str) -> tuple[str, ...]:
     return tuple(part for part in find_shell_syntax(command) if part not in _EXPANSIONS)
 
 
-def find_operator_items(arguments: Iterable[str]) -> tuple[str, ...]:
+def find_operator_items(arguments: Sequence[str]) -> tuple[str, ...]:
     """Return the operators in a command that is written as a list. Only a whole item can be one."""
-    kept = (word if _OPERATOR_ITEM_PATTERN.fullmatch(word) or word in _FIND_ACTIONS else "x" for word in arguments)
+    kept = [
+        word
+        if word in _FIND_ACTIONS or (_OPERATOR_ITEM_PATTERN.fullmatch(word) and not _is_data(arguments, n))
+        else "x"
+        for n, word in enumerate(arguments)
+    ]
     return find_operators(" ".join(kept))
+
+
+def _is_data(arguments: Sequence[str], index: int) -> bool:
+    """Whether an item that looks like an operator is a separator or a pattern, as in `[cut, -d, ";"]`."""
+    word, program = arguments[index], arguments[0].rpartition("/")[2]
+    operands = [each for each in arguments[1:index] if each[:1] != "-"] if index < 6 else arguments
+    if index and len(operands) < _PATTERN_OPERANDS.get(program, 0):
+        return True
+    if not index or word not in (";", "|"):
+        return False
+    following = arguments[index + 1] if index + 1 < len(arguments) else "-"
+    return following[:1] == "-" or _SEPARATOR_FLAG_PATTERN.fullmatch(arguments[index - 1]) is not None
 
 
 def describe_shell_syntax(syntax: Sequence[str], fix: str = SHELL_FIX) -> str:

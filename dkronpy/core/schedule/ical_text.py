@@ -4,7 +4,9 @@ import functools
 import re
 import struct
 import textwrap
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from datetime import date
 from io import BytesIO
 from math import inf
 from typing import Final
@@ -132,9 +134,33 @@ def parse_components(text: str) -> IcalComponent:
     return root
 
 
-def strip_nonessential(text: str) -> str:
+def strip_nonessential(text: str, *, summaries: bool = True) -> str:
     """Return the text without parts that don't affect the times of events, such as descriptions and alarms."""
-    return "".join(f"{line}\n" for part in parse_components(text).components for line in _essential_lines(part))
+    root = parse_components(text)
+    uids = Counter(event.value("UID") for event in _find_events(root))
+    for event in _find_events(root):
+        unneeded = [] if summaries else ["SUMMARY"]
+        if uids[event.value("UID")] == 1 and not (event.get_all("RECURRENCE-ID") or event.get_all("EXDATE")):
+            unneeded += "UID", "SEQUENCE"  # No other event refers to it.
+        if _lasts_one_day(event):
+            unneeded.append("DTEND")
+        for name in unneeded:
+            event.properties.pop(name, None)
+    return "".join(f"{line}\n" for part in root.components for line in _essential_lines(part))
+
+
+def _find_events(component: IcalComponent) -> Iterator[IcalComponent]:
+    for part in component.components:
+        yield from (part,) if part.name == "VEVENT" else _find_events(part)
+
+
+def _lasts_one_day(event: IcalComponent) -> bool:
+    """Whether an event ends when it would without its DTEND."""
+    try:
+        start, end = (date.fromisoformat(event.value(name)) for name in ("DTSTART", "DTEND"))
+    except ValueError:
+        return False
+    return (end - start).days == 1 and not event.get_all("DURATION")
 
 
 def _essential_lines(component: IcalComponent) -> Iterator[str]:

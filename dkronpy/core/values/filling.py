@@ -90,7 +90,7 @@ def fill_url(template: str, values: Values, escape_input: Escape = lambda text: 
 
     def resolve(match: re.Match[str]) -> str:
         start = match.start()
-        is_part = start < server.start("host") and "://" in template[:start] or template[start - 1 : start] == "="
+        is_part = (start < server.start("host") and "://" in template[:start]) or template[start - 1 : start] == "="
         escape = escape_url_part if is_part else str.strip
         return values.resolve(match, escape, escape_input if is_part or start >= server.end() else refuse_as_address)
 

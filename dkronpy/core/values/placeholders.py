@@ -7,7 +7,8 @@ from typing import Any, Final, cast
 
 PLACEHOLDER_PATTERN: Final = re.compile(
     r"""\{\{\s*+(?:
-        secret:\s*+(?P<secret>[^\s{}"]++) | var:\s*+(?P<var>[^\s{}"]++) | file:\s*+(?P<file>[^\s{}"]++(?:\ ++[^\s{}"]++)*+)
+        secret:\s*+(?P<secret>[^\s{}"]++) | var:\s*+(?P<var>[^\s{}"]++)
+        | file:\s*+(?P<file>[^\s{}"]++(?:\ ++[^\s{}"]++)*+)
     )\s*+\}\}""",
     re.VERBOSE,
 )

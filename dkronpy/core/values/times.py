@@ -91,6 +91,13 @@ def parse_date(text: str) -> date:
     return _parse_date(_match_date(text.strip(), re.fullmatch))
 
 
+def spell_day(text: str, today: date) -> str:
+    """Return a text with the date for `today` or `yesterday` at its start."""
+    word, blank, rest = text.strip().partition(" ")
+    days_ago = {"today": 0, "yesterday": 1}.get(word.lower())
+    return text if days_ago is None else f"{today - timedelta(days_ago)}{blank}{rest}"
+
+
 def has_offset(text: str) -> bool:
     """Return whether this is a time in RFC 3339 with its offset."""
     match = _RFC3339_PATTERN.fullmatch(text)

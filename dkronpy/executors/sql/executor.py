@@ -15,7 +15,7 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from dkronpy.core.values.placeholders import has_placeholders
+from dkronpy.core.values.placeholders import PLACEHOLDER_PATTERN, has_placeholders
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
 from dkronpy.executors.sql import transaction as base
@@ -270,7 +270,7 @@ class SqlOptions(ExecutorOptions, frozen=True):
 
     def __post_init__(self) -> None:
         scheme = self.url.partition(":")[0]
-        if scheme not in MODULES_BY_SCHEME and not has_placeholders(scheme):
+        if scheme not in MODULES_BY_SCHEME and not PLACEHOLDER_PATTERN.match(self.url):
             # The rest of the URL may hold a password.
             raise ValueError(f"url: {scheme[:20]!r} is not a database: begin with sqlite:, postgresql: or mysql:")
         if self.limit < 1:

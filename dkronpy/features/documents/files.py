@@ -94,7 +94,9 @@ def _read_file(name: str, problems: list[str]) -> Iterator[FileObject]:
         raise UsageError(f"{source} is {kind}")
     suffix = ".json" if source.endswith(".json") else ""
     with as_usage_error(f"{source}: "), ProgressLine(f"reading {source}, kB") as progress:
-        values = parse_documents(text, suffix, lambda done, total: progress.update(done >> 10, total >> 10))
+        values = parse_documents(
+            text, suffix, lambda done, total: progress.update(done >> 10, total >> 10), has_jobs=True
+        )
     lines = Lines(text)
     whole = (FileObject(source, value, lines, (index,)) for index, value in enumerate(values) if value is not None)
     documents = [item for document in whole for item in _split_list(document)]
@@ -115,8 +117,10 @@ def _split_list(document: FileObject) -> list[FileObject]:
 
 def _expand(document: FileObject, problems: list[str]) -> Iterator[FileObject]:
     """Yield the objects that a document stands for, with jobs in the long form."""
-    from dkronpy.client.short_form import Part, ShortFormError, expand_in_file
+    from dkronpy.client.short_form import Part, ShortFormError, expand_in_file, without_extensions
 
+    if isinstance(document.value, dict):
+        document = document._replace(value=without_extensions(document.value))
     items = [document]
     defaults = None
     if _wraps_jobs(document):
@@ -140,7 +144,7 @@ def _wraps_jobs(document: FileObject) -> bool:
         return False
     value = cast("dict[Any, Any]", document.value)
     jobs: object = value.get("jobs", value)
-    others = ", ".join(str(key) for key in value if key not in ("jobs", "defaults"))
+    others = ", ".join(str(key) for key in value if key not in ("jobs", "defaults", "description"))
     if not isinstance(value.get("defaults") or {}, dict):
         problem = "defaults: must be an object with fields of a job"
     elif "defaults" in value and "jobs" not in value:

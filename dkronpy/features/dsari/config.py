@@ -288,7 +288,7 @@ class _Section:
         fix = "write [sh, -c, '…'], or put plain text in single quotes"
         if isinstance(value, list):
             words = [to_text(part) for part in cast("list[object]", value)]
-            if operators := find_operator_items(filter(None, words)):
+            if operators := find_operator_items([*filter(None, words)]):
                 self.reject(key, describe_shell_syntax(operators, f"{fix}, in a command that is one text"))
         elif text := to_text(value):
             try:

@@ -1,6 +1,7 @@
 """What the same job becomes at each door through which jobs come in."""
 
 import json
+from datetime import date, timedelta
 
 import pytest
 
@@ -108,3 +109,25 @@ async def test_a_patch_takes_the_short_form(api):
     patched = await send(api, "patch", {"name": "a", "command": "date | wc", "cwd": None, "env": {"B": 2}})
     assert patched["executor_config"] == {"command": "date | wc", "shell": "true", "env": '{"A":"1","B":"2"}'}
     assert patched["schedule"] == "@every 10s"
+
+
+async def test_a_date_may_be_yesterday_in_the_jobs_zone(api):
+    await create(
+        api, "a", schedule="@manually", timezone="Pacific/Kiritimati", parameters=[{"name": "DAY", "type": "date"}]
+    )
+    assert (await api.post("/v1/jobs/a/run", json={"parameters": {"DAY": "yesterday"}})).ok
+    (trigger,) = await (await api.get("/v1/triggers")).json()
+    assert trigger["env"] == {"DAY": "2026-11-18"}
+
+
+async def test_a_holiday_feed_with_700_events_fits(api):
+    days = [date(2020, 1, 1) + timedelta(7 * number) for number in range(700)]
+    events = "".join(
+        f"BEGIN:VEVENT\r\nDTSTART;VALUE=DATE:{day:%Y%m%d}\r\nDTEND;VALUE=DATE:{day + timedelta(1):%Y%m%d}\r\n"
+        f"UID:{day:%Y%m%d}_{'x' * 26}@example.com\r\nSEQUENCE:1\r\nSUMMARY:Day of Repentance (regional holiday)\r\n"
+        "TRANSP:TRANSPARENT\r\nEND:VEVENT\r\n"
+        for day in days
+    )
+    response = await api.put("/v1/calendars/a", json={"icalendar": f"BEGIN:VCALENDAR\r\n{events}END:VCALENDAR\r\n"})
+    events = (await response.json())["events"]
+    assert (events["count"], events["next"][0]["summary"]) == (700, "Day of Repentance (regional holiday)")

@@ -14,6 +14,7 @@ from dkronpy.console.output import OutputFormat
 from dkronpy.console.parser import CommandParser, add_flag, add_repeatable
 from dkronpy.console.terminal import ProgressLine
 from dkronpy.console.unfinished_runs import note_disabled_by_changes
+from dkronpy.core.values.environment import as_env
 from dkronpy.features.documents.files import (
     JOB_INDEX_PATTERN,
     FileObject,
@@ -217,11 +218,13 @@ def _send_jobs(
     """Send the jobs, and return a row for each. Raises CommandError with the earlier `problems` and the server's."""
     pending_objects: dict[str, Any] = {}
     if dry_run:
-        # The jobs may refer to calendars, channels, groups and roles that have not been written yet.
+        # The jobs may refer to calendars, channels, groups, roles and variables that have not been written yet.
         pending_objects["calendars"] = {plan.name: plan.document for plan in plans if plan.kind == "calendar"}
         pending_objects["channels"] = [plan.name for plan in plans if plan.kind == "channel"]
         pending_objects["groups"] = [plan.name for plan in plans if plan.kind == "group" and plan.old is None]
         pending_objects["roles"] = [plan.name for plan in plans if plan.kind == "role" and plan.old is None]
+        envs = (plan.document.get("env") for plan in plans if plan.kind == "settings")
+        pending_objects["variables"] = [name for env in envs for name in as_env(env or {})]
     rows: list[Any] = []
     try:
         if jobs or options["prune"]:

@@ -15,6 +15,7 @@ from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.script import find_file_option
 from dkronpy.core.options.shell import SHELL_ARGV, SHELL_DESCRIPTION, parse_shell
+from dkronpy.core.options.stopping import STOP_LINE
 from dkronpy.core.values.words import split_shell_words
 
 # ---- An entry of `allow-commands`: variables that the job may set, the program, and its arguments.
@@ -39,9 +40,13 @@ class AllowedCommand(NamedTuple):
             return True
         if len(argv) < 3 or tuple(argv[:2]) != SHELL_ARGV:
             return False
-        line = argv[2]
+        line = argv[2].removeprefix(STOP_LINE)
         is_plain = _PLAIN_LINE_PATTERN.fullmatch(line) is not None
-        return line in self.shell_lines or (is_plain and _words_match(line.split(), self.words))
+        return (
+            line in self.shell_lines
+            or argv[2] in self.shell_lines
+            or (is_plain and _words_match(line.split(), self.words))
+        )
 
     def allows_variable(self, name: str, value: str) -> bool:
         return name in self.variables and fnmatchcase(value, self.variables[name])

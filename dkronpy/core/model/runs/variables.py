@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
+from dkronpy.core.values.placeholders import find_variable_names, without_placeholders
+
 CHAIN_TIME_VARIABLE: Final = "CHAIN_SCHEDULE_TIME"
 TIME_VARIABLES: Final = frozenset({CHAIN_TIME_VARIABLE, "CHAIN_SCHEDULE_DATE", "SCHEDULE_DATE", "SCHEDULE_TIMEZONE"})
 """The variables in `Dispatch.chain_env` that no user's text can reach, so that every command may have them."""
@@ -33,7 +35,8 @@ def find_needed_parent_variables(options: Iterable[str]) -> set[str]:
     needed, optional = set[str](), set[str]()
     for text in options:
         if "PARENT_" in text:
-            for dollar, name, operator in _MENTION_PATTERN.findall(text):
+            needed.update(name for name in find_variable_names(text) if name.startswith("PARENT_"))
+            for dollar, name, operator in _MENTION_PATTERN.findall(without_placeholders(text)):
                 is_plain = dollar == "$" or (dollar and not operator)
                 (needed if is_plain else optional).add(name)
     return set(filter(_VALUE_NAME_PATTERN.search, needed - optional))

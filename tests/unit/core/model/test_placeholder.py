@@ -3,7 +3,8 @@
 import pytest
 
 from dkronpy.core.values.environment import as_env, format_environment, parse_environment
-from dkronpy.core.values.placeholders import fill_placeholders, find_secret_names
+from dkronpy.core.values.filling import fill_secrets
+from dkronpy.core.values.placeholders import find_secret_names
 
 
 @pytest.mark.parametrize(
@@ -29,6 +30,6 @@ def test_other_objects_are_still_rejected() -> None:
 def test_a_placeholder_is_replaced_by_the_value_as_it_is() -> None:
     text = "u:{{secret: db}}@{{secret:host}} {{title}} {{ .Secret }} {{secret}}"
     assert find_secret_names(text) == ["db", "host"]
-    assert fill_placeholders(text, {"db": r"\1{{secret: host}}", "host": "h"}) == (
+    assert fill_secrets(text, {"db": r"\1{{secret: host}}", "host": "h"}) == (
         r"u:\1{{secret: host}}@h {{title}} {{ .Secret }} {{secret}}"
     )

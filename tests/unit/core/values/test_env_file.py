@@ -23,6 +23,19 @@ from dkronpy.core.values.env_file import parse_env_file
         ("dir=/srv\nB=b\nA=$dir/$B", "/srv/b"),
         ("A=${NO:-$HOME/a}", "/home/a"),
         ("A=5$", "5$"),
+        ("A=${NO:-${HOME}}${NO-b}", "/homeb"),
+        ("A=${NO}/a", "/a"),
+        ("A=/lib:$A:$NO_PATH", "/lib::"),
+        ("export B\nC\nA='it\\'s'#c", "it's"),
+        ('export A="a\\n"', "a\n"),
+        ("A=C:\\data\\\nB=1", "C:\\data\\"),
+        *(
+            (f"A={value}", value)
+            for value in (
+                *("Server=db1;Database=shop", '["a","b"]', "Shop <a@b.c>", "host=db user=me", "it's", "~/a", "a && b"),
+                *("$2y$10$abc", "pa$word$$", "a$(%b`c", "(a|b)"),
+            )
+        ),
     ],
 )
 def test_values(text: str, value: str) -> None:
@@ -32,10 +45,16 @@ def test_values(text: str, value: str) -> None:
 @pytest.mark.parametrize(
     "line",
     [
-        *("hunter", "A: hunter", 'A="hunter', "A='a'hunter", "A=“hunter”", "A=${hunter}", "A=${B:?hunter}"),
-        *("A=${NO:-${B}}", "export A=hunter C=2", "A=hunter C=2", "export A=hunter C", "A=hunter; export A"),
-        *('A="$(cat hunter)"', "A=`hunter`", 'A=/a:"/b hunter"', "A=~/hunter", "A=a\\ hunter", "A=$hunter/a"),
-        *("A=hunter$$", "A=$((1))", "A=hunter && b", "A='a'#hunter", 'export A="hunter\\n"'),
+        *(
+            "A: hunter",
+            'A="hunter',
+            "A='a'hunter",
+            "A=“hunter”",
+            "A=${B:?hunter}",
+            "export A=hunter C=2",
+            "source hunter",
+        ),
+        *("A=hunter; export A", 'A="$(cat hunter)"', "A=`hunter`", "A=$((1 + 2))"),
     ],
 )
 def test_errors_name_the_line_but_no_value(line: str) -> None:

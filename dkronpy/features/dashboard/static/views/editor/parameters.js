@@ -18,12 +18,19 @@ function Parameter({ form, path, parameter }) {
   const choices = listAt(parameter, 'choices');
   const needed = (parameter.default ?? null) === null;
   const values = choices.length ? choices.map(String) : type === 'boolean' ? ['true', 'false'] : null;
-  const turn = (to) => form.change(path, to === 'boolean' ? { ...parameter, type: to, choices: [], default: needed ? null : 'false' } : { ...parameter, type: to });
+  const turn = (to) => {
+    const turned = { ...parameter, type: to, pattern: '', min: null, max: null };
+    form.change(path, to === 'boolean' ? { ...turned, choices: [], default: needed ? null : 'false' } : turned);
+  };
+  const hasRange = ['integer', 'number', 'date'].includes(type);
   const given = { path: `${path}.default`, label: 'Default', empty: '' };
   return html`
     <${Field} form=${form} field=${{ path: `${path}.name`, label: 'Name', kind: 'text', mono: true, empty: '', required: true, placeholder: 'DAY' }} />
     <${Field} form=${form} field=${{ path: `${path}.type`, label: 'Type', kind: 'choice', choices: TYPES, write: turn }} />
     ${type !== 'boolean' && html`<${Field} form=${form} field=${{ path: `${path}.choices`, label: 'Choices', kind: 'items', rows: 2, help: 'Allowed values, one per line.' }} />`}
+    ${type === 'string' && html`<${Field} form=${form} field=${{ path: `${path}.pattern`, label: 'Pattern', kind: 'text', mono: true, empty: '', help: 'A regular expression for the whole value.' }} />`}
+    ${hasRange && html`<${Field} form=${form} field=${{ path: `${path}.min`, label: 'Lowest', kind: 'text', mono: true, empty: null }} />`}
+    ${hasRange && html`<${Field} form=${form} field=${{ path: `${path}.max`, label: 'Highest', kind: 'text', mono: true, empty: null }} />`}
     ${!needed && html`<${Field} form=${form} field=${values ? { ...given, kind: 'choice', choices: Object.fromEntries(values.map((value) => [value, value])) } : { ...given, kind: 'text', mono: true }} />`}
     <${Field} form=${form} field=${{
       path: `${path}.default`, id: `${fieldId(path)}-needed`, label: 'Required: has no default', flag: { on: null, off: type === 'boolean' ? 'false' : choices[0] ?? '' }, silent: !needed,

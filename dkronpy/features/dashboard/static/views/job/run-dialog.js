@@ -94,6 +94,6 @@ function Parameter({ parameter, value = '', faults, onValue }) {
     ${(shared) => (choices ? html`<select ...${shared} required=${needed} value=${value} onChange=${(event) => onValue(event.target.value)}>
         <option value="">${needed ? '' : `${normal} (default)`}</option>
         ${choices.map((choice) => html`<option key=${choice} value=${choice}>${String(choice)}</option>`)}</select>`
-      : html`<input ...${shared} required=${needed} value=${value} inputmode=${type === 'string' ? 'text' : type === 'integer' ? 'numeric' : 'decimal'}
+      : html`<input ...${shared} required=${needed} value=${value} inputmode=${type === 'number' ? 'decimal' : type === 'integer' ? 'numeric' : 'text'}
           placeholder=${needed ? '' : `${normal} (default)`} onInput=${(event) => onValue(event.target.value)} />`)}<//>`;
 }

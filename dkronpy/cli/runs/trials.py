@@ -1,0 +1,55 @@
+"""`dkron job try`: runs a job in a file once, without saving it."""
+
+from argparse import Namespace
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from dkronpy.cli.runs.triggers import follow_to_end
+from dkronpy.client import Refused
+from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.parser import CommandParser, add_pairs
+from dkronpy.util.plain_text import join_names
+
+if TYPE_CHECKING:
+    from dkronpy.features.documents.files import FileObject
+
+
+def add_commands_to(group: CommandParser) -> None:
+    command = group.add_command("try", try_job, "run a job in a file once, without saving it")
+    command.details = (
+        "The trial does the job's real work on one of its nodes, but has no retries, starts no other jobs and notifies "
+        "nobody. This prints its output, and exits with the command's exit code, or 5 if it has none."
+    )
+    command.examples = ["dkron job try backup.yml", "dkron job try jobs.yml report --param DAY=yesterday"]
+    command.add_argument("file", metavar="FILE", help="a file as for dkron apply, or - for standard input")
+    command.add_argument("name", metavar="JOB", nargs="?", help="the job or step, if the file has several")
+    add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
+
+
+def try_job(context: CommandContext, arguments: Namespace) -> int:
+    from dkronpy.features.documents.files import locate_problem, read_files
+
+    job = _choose([each for each in read_files(context, [arguments.file]) if each.written], arguments)
+    fields = {field: value for field, value in job.value.items() if field not in ("kind", "renamed_from")}
+    try:
+        trial = context.client.try_job(fields, dict(arguments.param))
+    except Refused as error:
+        if error.status != 400 or not error.errors:
+            raise
+        problems = [locate_problem(f"jobs.0.{field}", message, [job]) for field, message in error.errors]
+        raise UsageError("the job was not tried: it has errors", problems) from error
+    for warning in trial["warnings"]:
+        context.warn(f"warning: {locate_problem(f'jobs.0.{warning["field"]}', warning['message'], [job])}")
+    return follow_to_end(context, trial["job_name"], int(trial["run_id"]))
+
+
+def _choose(jobs: Sequence[FileObject], arguments: Namespace) -> FileObject:
+    """Return the job that the user means. A step may be named without its chain. Raises UsageError."""
+    by_name = {str(job.value.get("name")): job for job in jobs}
+    steps = [job for job in jobs if job.written and job.value.get("name") == f"{job.written.chain}-{arguments.name}"]
+    if arguments.name in by_name:
+        return by_name[arguments.name]
+    if len(found := jobs if arguments.name is None else steps) == 1:
+        return found[0]
+    problem = "has several jobs" if arguments.name is None else f"has no job {arguments.name}"
+    raise UsageError(f"{arguments.file} {f'{problem}: name one of {join_names([*by_name])}' if jobs else 'has no job'}")
