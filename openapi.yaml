@@ -414,6 +414,11 @@ paths:
                   items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
                   nullable: true
                   description: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
+                variables:
+                  type: array
+                  items: {type: string, maxLength: 1000}
+                  nullable: true
+                  description: With `dry_run`, names of variables that you will add to the cluster's `env` before the jobs.
                 strict: {type: boolean, nullable: true, default: false, description: 'Treat warnings, and jobs that would be refused,
                     as errors.'}
                 applied_set: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', nullable: true, description: The name
@@ -6637,7 +6642,7 @@ components:
               name: {type: string, maxLength: 1000, pattern: '^[A-Za-z_][A-Za-z0-9_]*$', description: The name of the environment variable.}
               type:
                 type: string
-                enum: [string, integer, number, boolean, null]
+                enum: [string, integer, number, boolean, date, null]
                 nullable: true
                 default: string
                 description: The type against which values are checked when a run is triggered.
@@ -6648,6 +6653,10 @@ components:
                 maxItems: 100
                 nullable: true
                 description: The allowed values. By default, any value of the type is allowed.
+              pattern: {type: string, maxLength: 1000, nullable: true, description: 'A regular expression, as in Go, that the whole value
+                  must match.'}
+              min: {description: The lowest allowed number or the earliest allowed date.}
+              max: {description: The highest allowed number or the latest allowed date.}
               description: {type: string, maxLength: 1000, nullable: true, description: Help for the people who run the job.}
           maxItems: 100
           nullable: true
@@ -6884,7 +6893,7 @@ components:
               name: {type: string, maxLength: 1000, pattern: '^[A-Za-z_][A-Za-z0-9_]*$', description: The name of the environment variable.}
               type:
                 type: string
-                enum: [string, integer, number, boolean, null]
+                enum: [string, integer, number, boolean, date, null]
                 nullable: true
                 default: string
                 description: The type against which values are checked when a run is triggered.
@@ -6895,6 +6904,10 @@ components:
                 maxItems: 100
                 nullable: true
                 description: The allowed values. By default, any value of the type is allowed.
+              pattern: {type: string, maxLength: 1000, nullable: true, description: 'A regular expression, as in Go, that the whole value
+                  must match.'}
+              min: {description: The lowest allowed number or the earliest allowed date.}
+              max: {description: The highest allowed number or the latest allowed date.}
               description: {type: string, maxLength: 1000, nullable: true, description: Help for the people who run the job.}
           maxItems: 100
           nullable: true
@@ -7069,16 +7082,19 @@ components:
           type: array
           items:
             type: object
-            required: [name, type, default, choices, description]
+            required: [name, type, default, choices, pattern, min, max, description]
             properties:
               name: {type: string}
               type:
                 type: string
-                enum: [string, integer, number, boolean]
+                enum: [string, integer, number, boolean, date]
               default: {type: string, nullable: true}
               choices:
                 type: array
                 items: {type: string}
+              pattern: {type: string}
+              min: {type: string, nullable: true}
+              max: {type: string, nullable: true}
               description: {type: string}
         notes: {type: string}
         intended:
@@ -7423,10 +7439,10 @@ components:
         script: {type: string, x-type: text, description: 'A script to run instead of a command. Without a #! line, /bin/sh runs it.'}
         shell: {type: string, x-type: boolean, description: 'Runs the command with /bin/sh -c. Needed for pipes, >, &&, ;, $HOME, * and
             several lines.'}
-        env: {type: string, x-type: map, description: Environment variables.}
+        env: {type: string, x-type: map, description: 'Environment variables. A value may extend another: $PATH:/opt/bin.'}
         env_file: {type: string, x-type: text, description: 'A file on the node with NAME=VALUE lines, which is read at each start.'}
-        cwd: {type: string, x-type: text, description: 'The working directory. Default: the user''s home, or / if that is missing or is
-            the node''s data directory.'}
+        cwd: {type: string, x-type: text, description: 'The working directory, which may begin with ~ or $HOME. Default: the user''s home,
+            or / if that is missing or is the node''s data directory.'}
         su: {type: string, x-type: text, description: 'The user or user:group to run as. The agent must be allowed to change users.'}
         payload: {type: string, x-type: text, description: 'Standard input, in base64.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Then its process group gets TERM, and KILL after
@@ -7458,7 +7474,7 @@ components:
       required: [url, statement]
       properties:
         url: {type: string, x-type: text, description: 'The database: sqlite:PATH, postgresql://USER@HOST:PORT/DATABASE or mysql://USER@HOST:PORT/DATABASE.'}
-        statement: {type: string, x-type: text, description: One statement in SQL.}
+        statement: {type: string, x-type: text, description: 'One statement in SQL. Each {{var: NAME}} in it is a bound parameter.'}
         password: {type: string, x-type: secret, description: 'The password of the database''s user, as a secret.'}
         format:
           type: string

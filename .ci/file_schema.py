@@ -42,6 +42,7 @@ FILE_FIELDS = {
     **OPTIONS,
     "script": "The text of a script. With it, `executor` defaults to `shell`.",
     "script_file": "The path of a script, relative to this file. `dkron apply` sends its text.",
+    "description": "Another name for `notes`.",
     "renamed_from": "The job's former name. That job is renamed, and keeps its history.",
     "steps": "Makes this a chain. Each step has a `name`, becomes the job `CHAIN-STEP`, and runs after the one before.",
 }
@@ -53,6 +54,10 @@ def _reference(name: str) -> Schema:
 
 def _object(properties: Schema) -> Schema:
     return {"type": ["object", "null"], "properties": properties, "additionalProperties": False}
+
+
+def _with_extensions(schema: Schema) -> Schema:
+    return schema | {"patternProperties": {r"^(x-|\$schema$)": IGNORED}}
 
 
 def _has(field: str, value: str) -> Schema:
@@ -113,7 +118,7 @@ def _describe_option(option: PluginOption) -> Schema:
 
 
 def _describe_job() -> Schema:
-    job = _describe_record(Job) | {"description": "A job: what to run, when and where."}
+    job = _with_extensions(_describe_record(Job)) | {"description": "A job: what to run, when and where."}
     fields = job["properties"]
     types = dict.fromkeys(("command", "url", "headers", "body", "env"), ANYTHING)
     types["steps"] = {"type": "array", "minItems": 1, "items": _reference("job")}
@@ -146,7 +151,7 @@ def generate_schema() -> str:
     definitions = {"fields": _describe_job(), "job": {"allOf": [_reference("fields")], "required": ["name"]}}
     document = _reference("job")
     for kind, handler in HANDLERS_BY_KIND.items():
-        schema = definitions[kind] = _describe_record(handler.record)
+        schema = definitions[kind] = _with_extensions(_describe_record(handler.record))
         schema["properties"] |= {"kind": {"const": kind}, "name": TEXT}
         schema["properties"] |= dict.fromkeys(sorted(handler.read_only_fields), IGNORED)
         if kind != "settings":
@@ -155,7 +160,9 @@ def generate_schema() -> str:
     definitions["document"] = document
     definitions["list"] = {"type": "array", "items": _reference("document")}
     is_wrapper = {"required": ["jobs"], "not": {"required": ["name"]}}
-    wrapper = _object({"defaults": _reference("fields"), "jobs": _reference("list")})
+    wrapper = _with_extensions(
+        _object({"description": TEXT, "defaults": _reference("fields"), "jobs": _reference("list")})
+    )
     root = {
         "$schema": "http://json-schema.org/draft-07/schema#",
         "title": "Files of dkron apply",

@@ -217,6 +217,12 @@ class AsyncClient:
         body = {"nodes": nodes, "parameters": dict(parameters or {}), "dry_run": dry_run}
         return await self._post_once(f"{path}/rerun", body, idempotency_key)
 
+    async def try_job(self, job: Mapping[str, Any], parameters: Mapping[str, object] | None = None) -> dict[str, Any]:
+        """Run a job once without saving it, with the values of its `parameters`. Return at once. The result has
+        `warnings`, and the temporary `job_name` and the `run_id` for `wait`."""
+        body = encoded({**job, "values": dict(parameters or {})})
+        return await self._send_once("POST", "/v1/trials", None, {"Content-Type": "application/json"}, body=body)
+
     async def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> shapes.RunResult:
         """Wait until a run, such as the one that `run_job` returned, has ended on all its nodes, including retries.
 
@@ -374,13 +380,16 @@ class AsyncClient:
         force: bool = False,
         groups: Sequence[str] = (),
         roles: Sequence[str] = (),
+        variables: Sequence[str] = (),
     ) -> list[shapes.Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
         With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels`, `groups`,
-        `roles` and `secrets` that you will create first. `strict` makes warnings errors. `prune` disables the other
-        jobs of the `applied_set`, or deletes them with `delete`; `force` does so even if it looks like a mistake."""
+        `roles`, `secrets` and the cluster's `variables` that you will create first. `strict` makes warnings errors.
+        `prune` disables the other jobs of the `applied_set`, or deletes them with `delete`; `force` does so even if it
+        looks like a mistake."""
         pending = {"calendars": calendars, "channels": channels, "groups": groups, "roles": roles, "secrets": secrets}
+        pending["variables"] = variables
         options = {"strict": strict, "applied_set": applied_set, "prune": prune, "delete": delete, "force": force}
         body = {"jobs": jobs, "dry_run": dry_run} | {key: value for key, value in (pending | options).items() if value}
         return await self._request(

@@ -22,7 +22,7 @@ from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS
 from dkronpy.core.options.shell import ShellConfig
-from dkronpy.core.values.passwords import list_passwords
+from dkronpy.core.values.passwords import ADD_MASK_COMMAND
 from dkronpy.core.values.units import HOUR
 from dkronpy.runner import journal
 from dkronpy.runner.command import NotStartedError
@@ -33,12 +33,12 @@ from dkronpy.runner.journal import MAX_ERROR_CHARS, RESERVED_BYTES_PER_EXECUTION
 from dkronpy.runner.local_execution import LocalExecution, StartQueue
 from dkronpy.runner.protocol import ALREADY_STARTED_REASON, UNWRITABLE_REASON, EventHandler
 from dkronpy.runner.run_files import RunFiles
-from dkronpy.runner.secret_values import KEY_VARIABLE, SecretMask, encrypt_secrets, fill_in_secrets
-from dkronpy.runner.shell import Launcher, build_executor_command
+from dkronpy.runner.secret_values import KEY_VARIABLE, SecretMask, encrypt_secrets, fill_in_values
+from dkronpy.runner.shell import Launcher, build_executor_command, needs_preparing
 from dkronpy.runner.spool import MAX_INLINE_BYTES, Spool, format_note, spool_name
 from dkronpy.runner.supervisor import ExecutionListener, ProcessSupervisor
 from dkronpy.runner.system.process import read_boot_id
-from dkronpy.runner.system.users import JobUser, needs_user_lookup
+from dkronpy.runner.system.users import JobUser
 from dkronpy.runner.takeover import RunnerTakeover, find_unacknowledged
 from dkronpy.util.tasks import cancel_and_wait
 
@@ -356,7 +356,7 @@ class ExecutionManager(ExecutionListener):
         encrypted_secrets = b""
         hosted = False
         try:
-            dispatch, config = fill_in_secrets(dispatch, _parse_options(dispatch))
+            dispatch, config = fill_in_values(dispatch, _parse_options(dispatch))
             if isinstance(config, HostedConfig):
                 hosted = True
                 dispatch, config = build_executor_command(dispatch, config)
@@ -395,8 +395,11 @@ class ExecutionManager(ExecutionListener):
             files_limit=config.files_limit if is_shell else 0,
         )
         execution = LocalExecution(accepted, self._spool.create_output(name, processed=dispatch.processed))
-        if secrets:
+        # Without a mask, the output is on the disk for a moment before the runner finds the command in it.
+        if secrets or (is_shell and ADD_MASK_COMMAND in "".join(dispatch.config.values())):
             execution.output.mask = SecretMask(secrets)
+        if is_shell:
+            execution.output.on_mask_added = partial(self._note_added_mask, name)
         execution.pending_start = (dispatch, config)
         return execution
 
@@ -410,7 +413,7 @@ class ExecutionManager(ExecutionListener):
             self.on_finished(execution, ExecutionState.FAILED, error=str(config))
         elif not isinstance(config, ShellConfig):
             self._start_http_request(execution, config, dispatch)
-        elif (needs_user_lookup(config) or config.env_file or dispatch.parent_files) and execution.user_lookup is None:
+        elif execution.user_lookup is None and (needs_preparing(config) or dispatch.parent_files):
             execution.pending_start = unstarted
             self._prepare(execution, config, dispatch)
         else:
@@ -420,9 +423,10 @@ class ExecutionManager(ExecutionListener):
         """Prepare the start in the background, so that other jobs can start. Then queue the execution again."""
 
         async def prepare() -> JobUser:
-            login = await self._launcher.prepare(config, dispatch)
-            if execution.finished is None and (passwords := list_passwords(login.file_variables)):
-                execution.pending_start = (self._mask_passwords(execution, dispatch, passwords), config)
+            login, filled, completed, passwords = await self._launcher.prepare(config, dispatch)
+            if execution.finished is None:
+                filled = self._mask_passwords(execution, filled, passwords) if passwords else filled
+                execution.pending_start = (filled, completed)
             if dispatch.parent_files and not execution.is_over:
                 execution.is_receiving_files = True
                 await self._launcher.receive_parent_files(config, dispatch, login)
@@ -437,7 +441,7 @@ class ExecutionManager(ExecutionListener):
         execution.user_lookup.add_done_callback(done)
 
     def _mask_passwords(self, execution: LocalExecution, dispatch: Dispatch, passwords: Sequence[str]) -> Dispatch:
-        """Treat the passwords of an `env_file` like the dispatch's secrets, also in the journal. Return the dispatch
+        """Treat the passwords from files like the dispatch's secrets, also in the journal. Return the dispatch
         with the new key. Raises NotStartedError."""
         secrets = (*dispatch.secrets.values(), *passwords)
         encrypted_secrets, key = encrypt_secrets(secrets)
@@ -449,6 +453,12 @@ class ExecutionManager(ExecutionListener):
         execution.accepted = accepted
         execution.output.mask = SecretMask((*secrets, key))
         return replace(dispatch, overrides={**dispatch.overrides, KEY_VARIABLE: key})
+
+    def _note_added_mask(self, name: str) -> None:
+        """Record that a later runner can't mask the output: no key opens these secrets, so it leaves the rest out."""
+        if (execution := self._executions.get(name)) is not None and execution.finished is None:
+            execution.accepted = replace(execution.accepted, secrets=execution.accepted.secrets + bytes(16))
+            self._record(execution.accepted)
 
     def _start_http_request(self, execution: LocalExecution, config: HttpConfig, dispatch: Dispatch) -> None:
         def write(data: bytes) -> None:
@@ -534,6 +544,7 @@ class ExecutionManager(ExecutionListener):
                     execution.ended = replace(execution.ended, data=data)
                 execution.output.close()
             elif execution.accepted.process:
+                execution.output.on_mask_added = partial(self._note_added_mask, execution.id)
                 self.supervisor.adopt(execution, same_boot=pending[execution.id].boot_id == self._boot_id)
             else:
                 # The journal doesn't say whether the call was still waiting for its host.

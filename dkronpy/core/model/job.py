@@ -17,7 +17,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.parameter import Parameter, find_parameter_problems
 from dkronpy.core.model.retention import JobRetention
-from dkronpy.core.options.executors import EXTERNAL_EXECUTOR
+from dkronpy.core.options.executors import EXTERNAL_EXECUTOR, needs_this_release
 from dkronpy.core.options.hidden_options import hidden_executor_options, mask_hidden_options
 from dkronpy.core.options.option_texts import options_as_text
 from dkronpy.core.values.document import READ_ONLY, Document
@@ -351,7 +351,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_fenced(self) -> bool:
         """Whether the job has a field that the last release must not ignore, and so is stored with `FENCE_TAG`."""
-        return False
+        has_new_limits = any(parameter.has_new_limits for parameter in self.parameters)
+        return has_new_limits or needs_this_release(self.executor, self.executor_config)
 
     @property
     def awaits_cutover(self) -> bool:

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple, cast
 
 import yaml
 
+from dkronpy.util.files.commands import COMMAND_KEYS, find_change, has_shell
 from dkronpy.util.files.mistakes import explain_json_error, explain_yaml_error
 from dkronpy.util.files.text import FormatError
 
@@ -67,11 +68,13 @@ def read_documents(text: str, source: str) -> list[FileDocument]:
     return documents
 
 
-def parse_documents(text: str, suffix: str = "", progress: Callable[[int, int], None] | None = None) -> list[Any]:
+def parse_documents(
+    text: str, suffix: str = "", progress: Callable[[int, int], None] | None = None, *, has_jobs: bool = False
+) -> list[Any]:
     """Return the documents of a file, with None for an empty document. Calls `progress(characters read, total)`.
 
-    `suffix` is `.json` or `.toml` if only that is allowed. Anything else is YAML, which includes JSON. Raises
-    FormatError."""
+    `suffix` is `.json` or `.toml` if only that is allowed. Anything else is YAML, which includes JSON. If the file
+    `has_jobs`, YAML must not change their commands. Raises FormatError."""
     if suffix == ".toml":
         return [_parse_toml(text)]
     if suffix == ".json" or text.lstrip()[:1] in ("{", "["):
@@ -86,12 +89,12 @@ def parse_documents(text: str, suffix: str = "", progress: Callable[[int, int], 
                 raise FormatError(explain_json_error(error)) from None
         except RecursionError:
             raise _depth_error() from None
-    return _parse_yaml(text, progress)
+    return _parse_yaml(text, progress, has_jobs=has_jobs)
 
 
-def parse_single_document(text: str, suffix: str = "") -> Any:
+def parse_single_document(text: str, suffix: str = "", *, has_jobs: bool = False) -> Any:
     """Return the only document of a file; None if it is empty. Raises FormatError."""
-    documents = [value for value in parse_documents(text, suffix) if value is not None]
+    documents = [value for value in parse_documents(text, suffix, has_jobs=has_jobs) if value is not None]
     if len(documents) > 1:
         raise FormatError("has more than one document: keep one")
     return documents[0] if documents else None
@@ -187,10 +190,10 @@ def _reject_constant(text: str) -> object:
     raise FormatError(f"{text} is not a number in JSON: write a finite one")
 
 
-def _parse_yaml(text: str, progress: Callable[[int, int], None] | None) -> list[Any]:
+def _parse_yaml(text: str, progress: Callable[[int, int], None] | None, *, has_jobs: bool) -> list[Any]:
     loader = yaml.CSafeLoader(text if progress is None else cast("str", _ProgressStream(text, progress)))
     try:
-        return list(_YamlBuilder(loader.get_event))
+        return list(_YamlBuilder(loader.get_event, text if has_jobs else ""))
     except yaml.MarkedYAMLError as error:
         if "nesting depth" in (error.problem or ""):  # libyaml reads ahead, and may reach its own, higher limit first.
             raise _depth_error() from None
@@ -222,8 +225,10 @@ class _YamlBuilder:
     """Builds the values of YAML documents from libyaml's events. PyYAML's own constructor takes twice the time and
     three times the memory, and drops how numbers are written."""
 
-    def __init__(self, next_event: Callable[[], Any]) -> None:
+    def __init__(self, next_event: Callable[[], Any], job_file: str) -> None:
         self._next_event = next_event
+        self._job_file = job_file
+        """The file's text if its commands are to be checked, or else ""."""
         self._anchors: dict[str, tuple[Any, int]] = {}
         """The values that have an anchor, and how many values each contains."""
         self._value_count = 0
@@ -235,8 +240,8 @@ class _YamlBuilder:
                 self._anchors = {}
                 yield self._build_value(self._next_event(), 0)
 
-    def _build_value(self, event: Any, depth: int) -> Any:
-        """Return the value that begins with an event. Raises yaml.MarkedYAMLError, or FormatError beyond a limit."""
+    def _build_value(self, event: Any, depth: int, key: str = "") -> Any:
+        """Return the value of `key` that begins with an event. Raises yaml.MarkedYAMLError, or FormatError."""
         kind = type(event)
         before = self._value_count
         self._value_count += 1
@@ -245,6 +250,8 @@ class _YamlBuilder:
             self._value_count += len(event.value) // _CHARS_PER_VALUE
             if event.anchor is not None and value is None:
                 raise _error_at(event, "a value can't begin with &")
+            if self._job_file and event.tag == "!":
+                raise _error_at(event, "a value can't begin with !")
         elif kind is yaml.AliasEvent:
             return self._resolve_alias(event)
         elif depth == MAX_NESTING_DEPTH + 1:
@@ -255,13 +262,16 @@ class _YamlBuilder:
             value: Any = []
             while type(item := self._next_event()) is not yaml.SequenceEndEvent:
                 value.append(self._build_value(item, depth + 1))
+                if key in COMMAND_KEYS:
+                    self._check_command(key, item, is_for_shell=False)
         else:
-            value = self._build_mapping(depth + 1)
+            value = self._build_mapping(depth + 1, key)
         if event.anchor is not None:
             self._anchors[event.anchor] = value, self._value_count - before
         return value
 
-    def _build_mapping(self, depth: int) -> dict[Any, Any]:
+    def _build_mapping(self, depth: int, parent_key: str) -> dict[Any, Any]:
+        commands: list[tuple[str, Any]] = []
         mapping: dict[Any, Any] = {}
         merged: list[dict[Any, Any]] = []
         while type(event := self._next_event()) is not yaml.MappingEndEvent:
@@ -276,7 +286,9 @@ class _YamlBuilder:
             if not key.isascii() and is_scalar and event.implicit[0] and key.strip(INVISIBLE_CHARS) != key:
                 raise _error_at(event, "a no-break space or an invisible character is part of the name: remove it")
             value_event = self._next_event()
-            value = self._build_value(value_event, depth)
+            value = self._build_value(value_event, depth, key)
+            if key in COMMAND_KEYS and parent_key not in _DATA_KEYS:
+                commands.append((key, value_event))
             if key == "<<" and is_scalar and event.implicit[0]:
                 parts: list[Any] = value if isinstance(value, list) else [value]
                 if not all(isinstance(part, dict) for part in parts):
@@ -286,9 +298,16 @@ class _YamlBuilder:
                 raise _error_at(event, _duplicate_key_message(key))
             else:
                 mapping[key] = value
+        for key, event in commands:
+            self._check_command(key, event, is_for_shell=key == "script" or has_shell(mapping, parent_key))
         if not merged:
             return mapping
         return {key: value for part in (*reversed(merged), mapping) for key, value in part.items()}
+
+    def _check_command(self, key: str, event: Any, *, is_for_shell: bool) -> None:
+        is_checked = self._job_file and type(event) is yaml.ScalarEvent
+        if is_checked and (problem := find_change(key, event, self._job_file, is_for_shell=is_for_shell)):
+            raise _error_at(event, problem)
 
     def _resolve_alias(self, event: Any) -> Any:
         """Return a copy of the value with an anchor."""
@@ -325,6 +344,8 @@ def _error_at(event: Any, problem: str) -> yaml.MarkedYAMLError:
     return yaml.MarkedYAMLError(None, None, problem, event.start_mark)
 
 
+_DATA_KEYS: Final = ("body", "env", "headers", "message", "metadata")
+"""The fields of a job whose keys are the user's own."""
 _COLLECTION_TAGS: Final = (None, "!", "tag:yaml.org,2002:seq", "tag:yaml.org,2002:map")
 _SCALAR_CONSTRUCTORS: Final[dict[str, Callable[[str], object]]] = {
     "tag:yaml.org,2002:str": str,

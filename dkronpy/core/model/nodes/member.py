@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.home import Home
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, needs_this_release
 
-PROTOCOL_LEVEL: Final = 2
+PROTOCOL_LEVEL: Final = 3
 """What this release understands of other nodes' messages and records. Raise it when a peer must not be sent something
 that the release before doesn't know."""
 PROTOCOL_TAG: Final = "dkron_protocol"
@@ -77,6 +77,10 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         return int(level) if level.isdecimal() else 1
 
     @property
+    def is_outdated(self) -> bool:
+        return self.protocol_level < PROTOCOL_LEVEL
+
+    @property
     def executors(self) -> Sequence[str]:
         """The executors that the node can run now, except the ones that every node has."""
         return [name for name in self._announced_executors if name[:1] != "-"]
@@ -87,7 +91,9 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         return executor in BUILT_IN_EXECUTORS or executor in self.executors
 
     def refusal(self, executor: str, config: Mapping[str, str]) -> str:
-        """Return why the node's limits rule out a job with this executor and these options, or ""."""
+        """Return why the node's limits or release rule out a job with this executor and these options, or ""."""
+        if self.is_outdated and needs_this_release(executor, config):
+            return "release is too old for the job's options: upgrade the node"
         return "" if self.limits is None else self.limits.refusal(executor, config)
 
     def has_lost_executor(self, executor: str) -> bool:

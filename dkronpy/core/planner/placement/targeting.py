@@ -16,7 +16,7 @@ from dkronpy.core.model.nodes.member import (
     split_tag_count,
     strip_tag_count,
 )
-from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
+from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, needs_this_release
 from dkronpy.core.options.script import find_file_option
 
 MAX_CACHED_MATCHES: Final = 10_000
@@ -125,7 +125,7 @@ class CandidateNodes:
         self._drained = frozenset(drained)
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
-        self._limited = [member for member in members if member.limits is not None]
+        self._limited = [member for member in members if member.limits is not None or member.is_outdated]
         self._home = next(filter(None, (member.foreign_home for member in members)), None)
         self._options = sorted({option for node in members if node.limits for option in node.limits.checked_options})
         self._cache: dict[tuple[object, ...], MatchingNodes] = {}
@@ -151,7 +151,8 @@ class CandidateNodes:
             key = job.every_node, job.same_node, self._home is not None and self._home.keeps(job)
         if self._limited:
             config = job.executor_config
-            key += (job.executor, find_file_option(config), *map(config.get, self._options))
+            key += (job.executor, find_file_option(config), needs_this_release(job.executor, config))
+            key += (*map(config.get, self._options),)
         elif job.executor not in UNIVERSAL_EXECUTORS:
             key += (job.executor,)
         matches = self._cache.get(key)

@@ -12,7 +12,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, find_needed_parent_variables
-from dkronpy.core.options.http import HTTP_DESCRIPTION
+from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 from dkronpy.util.plain_text import join_names
@@ -42,8 +42,6 @@ def without_private_data(execution: Execution, job: Job) -> Execution:
 def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
     """Return the variables. Each value of a parent has a name with and one without the parent's. A name that would have
     different values, because of several parents, nodes or similar keys, is left out: any choice might be wrong."""
-    if executor == HTTP_DESCRIPTION.name:  # It has no process.
-        return {}
     env = {CHAIN_TIME_VARIABLE: format_epoch_seconds(execution.chain_time)}
     if execution.origin is None:
         return env
@@ -68,7 +66,7 @@ def describe_missing_data(execution: Execution, job: Job, cluster_env: Container
     former = [run.job for run in parents if run.files and run.job not in job.parents]
     if former and job.executor == SHELL_DESCRIPTION.name:
         return f"{join_names(former)} has left files for this run, but is no longer its parent: start a new run"
-    if job.executor == HTTP_DESCRIPTION.name or not job.parents:
+    if not (job.parents and needs_variables(job.executor, job.executor_config)):
         return ""
     readable = [run for run in parents if run.job in job.parents and run.job not in job.private_parents]
     if lost := [run.job for run in readable if run.incomplete]:

@@ -20,6 +20,7 @@ from dkronpy.core.model.runs.execution import (
 )
 from dkronpy.core.model.runs.files import list_parent_archives
 from dkronpy.core.model.runs.variables import TRACE_VARIABLE
+from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.batch import Batch, Decision, PendingDispatch
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
@@ -262,6 +263,9 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
     env = build_automatic_env(job, execution, state, scheduler.epoch)
     env.update(scheduler.env)
     execution = without_private_data(execution, job)
+    chain_env = build_date_env(scheduler, job, execution)
+    if needs_variables(work.executor, work.executor_config):
+        chain_env |= build_chain_env(execution, work.executor)
     message = Dispatch(
         *execution.key,
         work.executor,
@@ -269,7 +273,7 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
         env,
         execution.env,
         bool(job.processors),
-        chain_env=build_date_env(scheduler, job, execution) | build_chain_env(execution, work.executor),
+        chain_env=chain_env,
         parents=build_parents_file(execution),
         parent_files=list_parent_archives(execution) if work.executor == "shell" else (),
     )

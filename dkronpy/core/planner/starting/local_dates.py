@@ -6,7 +6,7 @@ from typing import Protocol
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.options.http import HTTP_DESCRIPTION
+from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.planner.timing.fires import with_own_zone
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import BasicSchedule
@@ -22,7 +22,7 @@ class KnownJobs(Protocol):
 
 def build_date_env(scheduler: KnownJobs, job: Job, execution: Execution) -> dict[str, str]:
     """Return the variables. A dependent job without a `timezone` has the zone of its first parent."""
-    if job.executor == HTTP_DESCRIPTION.name:  # It has no process.
+    if not needs_variables(job.executor, job.executor_config):
         return {}
     first, timezone, seen = job, "", set[str]()
     while first.parents and first.name not in seen:  # While edits reverse a chain, the parents may form a loop.

@@ -6,6 +6,7 @@ from dkronpy.core.model.job import HashMethod, Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Trigger
 from dkronpy.core.model.runs.variables import PREVIOUS_RUN_VARIABLES
+from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.options.http import HTTP_DESCRIPTION
 from dkronpy.core.options.webhooks import JOB_CREATED_VARIABLE
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
@@ -16,11 +17,12 @@ JOB_GROUP_KEY = "job_group"
 
 def build_automatic_env(job: Job, execution: Execution, state: JobState | None, epoch: int) -> dict[str, str]:
     """Return the variables for an execution. `epoch` is the term of the leader that dispatches it."""
-    if job.executor == HTTP_DESCRIPTION.name:  # It has no process.
-        return {JOB_CREATED_VARIABLE: str(job.created)}
+    env = {JOB_CREATED_VARIABLE: str(job.created)} if job.executor == HTTP_DESCRIPTION.name else {}
+    if not needs_variables(job.executor, job.executor_config):
+        return env
     run = execution.id
     scheduled_time = execution.scheduled_time
-    env = {
+    env |= {
         "DKRON_JOB_NAME": job.name,
         "DKRON_EXECUTION_ID": run,
         "DKRON_FIRE_TIME": format_rfc3339(scheduled_time),

@@ -38,12 +38,13 @@ def prepare_calendar(calendar: Calendar, now: TimeNs) -> Calendar:
     days = public_holidays(calendar.holidays, range(year - 1, year + HOLIDAY_YEARS_AHEAD)) if calendar.holidays else {}
     calendar = replace(calendar, holiday_days=tuple(sorted(days)))
     calendar_spans(calendar, "")  # Only called to validate the calendar.
-    if json_size(calendar.icalendar) > MAX_STORED_ICALENDAR_BYTES:
-        calendar = replace(calendar, icalendar=strip_nonessential(calendar.icalendar))
-        if (size := json_size(calendar.icalendar)) > MAX_STORED_ICALENDAR_BYTES:
-            sizes = f"take {size // 1000} kB, but at most {MAX_STORED_ICALENDAR_BYTES // 1000} kB are stored"
-            fix = "remove old events, or split the file into several calendars"
-            raise ScheduleError(f"the times of the events {sizes}: {fix}", "icalendar")
+    for summaries in (True, False):
+        if json_size(calendar.icalendar) > MAX_STORED_ICALENDAR_BYTES:
+            calendar = replace(calendar, icalendar=strip_nonessential(calendar.icalendar, summaries=summaries))
+    if (size := json_size(calendar.icalendar)) > MAX_STORED_ICALENDAR_BYTES:
+        sizes = f"take {size // 1000} kB, but at most {MAX_STORED_ICALENDAR_BYTES // 1000} kB are stored"
+        fix = "remove old events, or split the file into several calendars"
+        raise ScheduleError(f"the times of the events {sizes}: {fix}", "icalendar")
     if json_size(calendar) > MAX_CALENDAR_BYTES:
         raise ScheduleError(f"the calendar is larger than {MAX_CALENDAR_BYTES // 1000} kB: split it into several", "")
     return calendar
