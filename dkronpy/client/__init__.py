@@ -11,7 +11,8 @@ read a job and write it back without losing any. A `Client` is not thread-safe: 
 
 from typing import TYPE_CHECKING
 
-from dkronpy.client.api import DEFAULT_URL, Client
+from dkronpy.client.api import Client
+from dkronpy.client.local_port import DEFAULT_URL
 from dkronpy.client.values import (
     Chunk,
     ClientError,

@@ -16,8 +16,11 @@ from aiohttp import (
     ConnectionTimeoutError,
     TCPConnector,
 )
+from aiohttp.connector import Connection
+from aiohttp.tracing import Trace
 from yarl import URL
 
+from dkronpy.client.local_port import UnnamedUrl, check_port_owner
 from dkronpy.client.tls import context
 from dkronpy.client.transport import (
     EventParser,
@@ -38,6 +41,18 @@ _CONNECTION_ERRORS: Final = (ClientError, OSError, asyncio.TimeoutError, Unicode
 """aiohttp raises these if no complete response arrives. ValueError means a bad host name or an overlong line."""
 
 
+class _OwnerCheckingConnector(TCPConnector):
+    async def connect(self, req: ClientRequest, traces: list[Trace], timeout: ClientTimeout) -> Connection:
+        connection = await super().connect(req, traces, timeout)
+        try:
+            if connection.transport is not None:
+                check_port_owner(connection.transport)
+        except OSError as error:
+            connection.close()
+            raise ClientConnectorError(req.connection_key, OSError(error.errno, str(error))) from error
+        return connection
+
+
 class AsyncTransport:
     """The connections to a server. Requests raise `Unreachable`, `Refused` or a subclass of it."""
 
@@ -48,6 +63,7 @@ class AsyncTransport:
         parts, _ = checked_url(url, token)
         self.url: Final = f"{parts.scheme}://{parts.netloc}{parts.path.rstrip('/')}"
         self._tls = files if parts.scheme == "https" else None
+        self._connector_type = _OwnerCheckingConnector if isinstance(url, UnnamedUrl) else TCPConnector
         self._timeout = timeout
         self._connect_timeout = connect_timeout or timeout
         self._headers = headers_for(token)
@@ -148,7 +164,8 @@ class AsyncTransport:
     def _get_session(self) -> ClientSession:
         if self._session is None:
             timeouts = ClientTimeout(total=None, sock_connect=self._connect_timeout, sock_read=self._timeout)
-            connector = None if self._tls is None else TCPConnector(ssl=context(self.url, self._tls, reloading_context))
+            tls = True if self._tls is None else context(self.url, self._tls, reloading_context)
+            connector = self._connector_type(ssl=tls)
             self._session = ClientSession(headers=self._headers, timeout=timeouts, connector=connector)
         return self._session
 

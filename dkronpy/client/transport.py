@@ -13,6 +13,7 @@ from typing import Any, Final
 from urllib.parse import SplitResult, quote, urlencode, urlsplit
 
 from dkronpy import __version__
+from dkronpy.client.local_port import UnnamedUrl, as_connection, check_port_owner
 from dkronpy.client.values import REFUSALS, Certificates, FieldError, Refused, Unavailable, Unreachable, Untrusted
 from dkronpy.util.net.hosts import join_host_port
 
@@ -120,6 +121,7 @@ class Transport:
         self._base_path = quote(path, safe="/%:@!$&'()*+,;=")
         self.url: Final = f"{parts.scheme}://{parts.netloc}{path}"
         self._address = (host, parts.port)
+        self._is_unnamed = isinstance(url, UnnamedUrl)
         self._tls = files if parts.scheme == "https" else None
         self._timeout = timeout
         self._connect_timeout = connect_timeout or timeout
@@ -201,6 +203,8 @@ class Transport:
             with ExitStack() as stack:
                 connection = stack.enter_context(closing(self._create_connection()))
                 connection.connect()
+                if self._is_unnamed:
+                    check_port_owner(as_connection(connection.sock))
                 connection.sock.settimeout(self._timeout)
                 stack.pop_all()
         except _CONNECTION_ERRORS as error:
@@ -333,6 +337,8 @@ type Failures[T] = dict[T, Unreachable | Unavailable]
 
 def split_urls(urls: str | Sequence[str], timeout: float) -> tuple[list[str], float]:
     """Return the URLs in a list or between commas, and the timeout for connecting to each."""
+    if isinstance(urls, UnnamedUrl):  # Splitting would make it an ordinary text.
+        return [urls], timeout
     given = urls.split(",") if isinstance(urls, str) else urls
     found = [*dict.fromkeys(url.strip() for url in given if url.strip())] or [""]
     return found, timeout if len(found) == 1 else min(timeout, _CONNECT_SECONDS)

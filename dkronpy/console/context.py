@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import Final, NamedTuple, Self
 
 from dkronpy.client import DEFAULT_URL, Client
+from dkronpy.client.local_port import UnnamedUrl
 from dkronpy.client.values import Certificates, certificates
 from dkronpy.console.output import Output, OutputFormat, sanitize
 from dkronpy.console.terminal import format_time
@@ -81,7 +82,7 @@ def read_client_file(*folders: str | os.PathLike[str]) -> LocalServer:
         try:
             with open(path, "rb") as file:
                 client = json.load(file)
-            return LocalServer(*(str(client[name]) for name in LocalServer._fields))
+            return LocalServer(UnnamedUrl(client["url"]), str(client["token"]), str(client["ca_file"]))
         except OSError:  # there is no such service, or it is somebody else's
             continue
         except ValueError, KeyError, TypeError:

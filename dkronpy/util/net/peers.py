@@ -54,17 +54,24 @@ def find_caller(accepted: Connection) -> int | None:
 def reaches_other_user(opened: Connection) -> bool:
     """Whether a connection that this process has opened leads to a port that another user of this machine has taken.
     Raises OSError."""
+    owner = find_port_owner(opened)
+    return owner is not None and not is_own_user(owner)
+
+
+def find_port_owner(opened: Connection) -> int | None:
+    """Return the user to whom a connection that this process has opened leads; None if it leads to another machine.
+    Raises OSError."""
     peer = opened.get_extra_info("peername")
     if not peer:
         raise ConnectionResetError(errno.ECONNRESET, "it has closed the connection")
-    if not ip_address(peer[0]).is_loopback:
-        return False
+    if not ip_address(peer[0]).is_loopback and peer[0] != opened.get_extra_info("sockname")[0]:
+        return None
     if (user := find_caller(opened)) is None:  # The connection is not accepted yet, so the listener's user counts.
         listener = _look_up(peer, (peer[0], 0))
         if listener is None:
             raise ConnectionResetError(errno.ECONNRESET, "it has closed the connection")
         user = listener.user
-    return not is_own_user(user)
+    return user
 
 
 def check_support() -> None:
