@@ -11,10 +11,10 @@ from urllib.parse import quote
 
 from dkronpy import client as shapes  # The package loads its types on first use, which keeps commands quick.
 from dkronpy.client.encoding import encoded
+from dkronpy.client.local_port import DEFAULT_URL
 from dkronpy.client.transport import Servers, Waiting
 from dkronpy.client.values import Chunk, ClientError, NotFound, Piece, Unavailable, Unreachable, certificates
 
-DEFAULT_URL: Final = "http://127.0.0.1:8080"
 _RETRY_DELAYS_SECONDS: Final = (0.1, 1.0, 2.0)
 
 
