@@ -151,7 +151,8 @@ class ExecutionReporter:
         else:
             # The head of a long output goes first, because the leader's answer says how much of the rest it needs.
             is_head = offset < MAX_HEAD_BYTES and execution.size > offset + OUTPUT_PART_BYTES
-            size = min(MAX_HEAD_BYTES if is_head else OUTPUT_PART_BYTES, self.window.size // 2)
+            wanted = MAX_HEAD_BYTES if is_head else OUTPUT_PART_BYTES
+            size = self.window.fit_part(min(wanted, execution.size - offset), sum(self._parts_in_flight.values()))
             start, data = self.runner().read(key, offset, size)
         if data:
             execution.sent = start + len(data)

@@ -6,7 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Generator
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -17,15 +17,23 @@ from dkronpy.cluster.rpc.channel import ChannelError, message_stream
 from dkronpy.cluster.rpc.join_token import JoinError, JoinToken
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.runs.execution import ExecutionKey
-from tests.support import forked
 from tests.support.agents.cluster import Cluster
-from tests.support.agents.dialling import MESSAGES_WITHOUT_RUNS, Branch, DeniedError, connect_as, list_reports
+from tests.support.agents.dialling import (
+    KEY,
+    MESSAGES_WITHOUT_RUNS,
+    NEW_KEY,
+    DeniedError,
+    connect_as,
+    dkron,
+    issue,
+    list_reports,
+    member,
+    run_on,
+)
 from tests.support.processes import HOST, Agent
 from tests.support.programs import ROOT
 from tests.support.waiting import eventually, until
 
-KEY = base64.b64encode(bytes(range(32))).decode()
-NEW_KEY = base64.b64encode(bytes(range(1, 33))).decode()
 _ESTABLISHED = "01"
 
 
@@ -34,33 +42,6 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Generator[Agent]:
     server = Agent(tmp_path_factory.mktemp("server"), [f"--encrypt={KEY}"])
     yield server.start()
     server.clean_up()
-
-
-@pytest.fixture
-def make_branch(tmp_path: Path) -> Generator[Callable[..., Branch]]:
-    made: list[Branch] = []
-
-    def make(*options: str, data: Path | None = None) -> Branch:
-        made.append(Branch(tmp_path / f"branch{len(made)}", options, data=data))
-        return made[-1]
-
-    yield make
-    for branch in made:
-        sys.stdout.write(branch.logged())  # shown if the test fails
-        branch.clean_up()
-
-
-def dkron(server: Agent, *words: str, code: int = 0) -> str:
-    return forked.dkron(*words, f"--api=http://{HOST}:{server.port}", code=code)
-
-
-def issue(server: Agent, **terms: object) -> JoinToken:
-    spec = {"agent": True, "url": f"http://{HOST}:{server.rpc_port}", **terms}
-    return JoinToken.parse(server.post("/v1/join-command", spec)["command"]["arguments"][2])
-
-
-def member(server: Agent, name: str) -> dict:
-    return next((one for one in server.get("/v1/members") if one["Name"] == name), {})
 
 
 def audited(server: Agent, name: str, action: str) -> list[dict]:
@@ -77,12 +58,6 @@ def list_socket_states(pid: int) -> list[str]:
     own = {os.readlink(entry) for entry in Path(f"/proc/{pid}/fd").iterdir()}
     rows = (line.split() for table in Path("/proc/net").glob("[tu][cd]p*") for line in table.read_text().splitlines())
     return [row[3] for row in rows if f"socket:[{row[9]}]" in own]
-
-
-def run_on(server: Agent, node: str, command: str, job: str = "", **config: str) -> dict:
-    until(lambda: "version" in member(server, node).get("Tags", ()), 60, f"{node} has connected")
-    server.job(job or node, command, tags={"node": node}, config=config, wait_for_target="1m")
-    return server.ended(job or node, server.run(job or node))
 
 
 def test_an_agent_works_without_a_port_or_the_key_until_it_is_revoked(shared, make_branch, tmp_path) -> None:

@@ -1,5 +1,6 @@
 """Agents that dial out: real ones, and one that a test speaks for."""
 
+import base64
 import os
 import time
 from collections.abc import AsyncGenerator
@@ -9,10 +10,15 @@ from pathlib import Path
 from dkronpy.cluster.dialling import identity
 from dkronpy.cluster.dialling.messages import Denial, Greeting, StatusReport, ToAgent, Welcome
 from dkronpy.cluster.rpc.channel import RpcChannel
+from dkronpy.cluster.rpc.join_token import JoinToken
 from dkronpy.core.model.nodes import messages
 from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
 from tests.support import forked
-from tests.support.processes import Agent
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
+
+KEY = base64.b64encode(bytes(range(32))).decode()
+NEW_KEY = base64.b64encode(bytes(range(1, 33))).decode()
 
 
 class Branch(Agent):
@@ -22,6 +28,25 @@ class Branch(Agent):
         environment = {name: value for name, value in os.environ.items() if not name.startswith("DKRON")}
         command = ["dkronpy", "agent", f"--data-dir={self.data}", *self.options]
         self._process = forked.start(command, environment | self._environment, self.log)
+
+
+def dkron(server: Agent, *words: str, code: int = 0) -> str:
+    return forked.dkron(*words, f"--api=http://{HOST}:{server.port}", code=code)
+
+
+def issue(server: Agent, **terms: object) -> JoinToken:
+    spec = {"agent": True, "url": f"http://{HOST}:{server.rpc_port}", **terms}
+    return JoinToken.parse(server.post("/v1/join-command", spec)["command"]["arguments"][2])
+
+
+def member(server: Agent, name: str) -> dict:
+    return next((one for one in server.get("/v1/members") if one["Name"] == name), {})
+
+
+def run_on(server: Agent, node: str, command: str, job: str = "", **config: str) -> dict:
+    until(lambda: "version" in member(server, node).get("Tags", ()), 60, f"{node} has connected")
+    server.job(job or node, command, tags={"node": node}, config=config, wait_for_target="1m")
+    return server.ended(job or node, server.run(job or node))
 
 
 class DeniedError(Exception):

@@ -35,7 +35,8 @@ class Fleet:
         self.witnessed = False
         """Whether a healthy majority has kept running since the old disks were copied back."""
         self._marks = 0
-        self._excused = 0.0
+        self.excused = 0.0
+        """The fires before this time may have run twice."""
         self._recovered = False
 
     def start(self, *, grown: bool) -> None:
@@ -187,10 +188,10 @@ class Fleet:
 
     def excuse(self) -> None:
         """Allow the fires up to now to have run twice."""
-        self._excused = time.time() + _SCHEDULED_AHEAD
+        self.excused = time.time() + _SCHEDULED_AHEAD
 
     def _check_ledgers(self) -> None:
-        runs = Counter((job, fire) for job, fire, _, _ in self.cluster.lines(self._excused, float("inf")))
+        runs = Counter((job, fire) for job, fire, _, _ in self.cluster.lines(self.excused, float("inf")))
         assert [fire for fire, count in runs.items() if count > 1] == [], "fires have run twice"
         for sight in self.sights:
             if sight.machine in self.serving():
@@ -199,9 +200,13 @@ class Fleet:
         for node in self.cluster.nodes:
             assert not re.search(r"^Traceback", node.logged(), re.MULTILINE), f"{node.name} has logged a traceback"
 
+    @property
+    def next_mark(self) -> str:
+        return f"mark{self._marks + 1}"
+
     def _mark(self, serving: list[Machine]) -> None:
+        mark = self.next_mark
         self._marks += 1
-        mark = f"mark{self._marks}"
         serving[self._marks % len(serving)].call("PUT", f"/v1/roles/{mark}", {"level": "viewer"})
         self.kept.add(mark)
         for machine in serving:

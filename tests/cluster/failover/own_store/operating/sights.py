@@ -17,7 +17,7 @@ class Sight:
 
     machine: Machine
     says: str = ""
-    """The issues and warnings of /health."""
+    """The issues and warnings of /health about servers."""
     running: bool = False
     healthy: bool = False
     leads: bool = False
@@ -48,9 +48,10 @@ def look_at(machine: Machine) -> Sight:
         return Sight(machine, machine.last_words())
     health, store = _get(machine, "/health") or {}, _get(machine, "/v1/store") or {}
     nodes, roles = _get(machine, "/v1/members"), _get(machine, "/v1/roles")
+    texts = [*health.get("issues", ()), *health.get("warnings", ())]
     return Sight(
         machine,
-        "\n".join([*health.get("issues", ()), *health.get("warnings", ())]),
+        "\n".join(text for text in texts if "former certificate" not in text),
         running=True,
         healthy=health.get("status") == "healthy",
         leads=bool(health.get("leader")),

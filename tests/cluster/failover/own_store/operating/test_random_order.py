@@ -1,7 +1,8 @@
 """An operator does to real servers what operators do, in random order, and then follows what the servers advise.
 
 The rule: two leaders never start runs once they can see each other, no command or message leads to a loss of data, and
-every server tells the truth about the others. A failed test prints the steps that it has taken."""
+every server tells the truth about the others. `shops.py` has the rule for the agents that dial out. A failed test
+prints the steps that it has taken."""
 
 import random
 import shutil
@@ -15,18 +16,20 @@ import pytest
 from tests.cluster.failover.own_store.operating.advice import Remedy
 from tests.cluster.failover.own_store.operating.fleet import Fleet
 from tests.cluster.failover.own_store.operating.machines import ORIGIN, Machine, copy_disk
+from tests.cluster.failover.own_store.operating.shops import Shops
 from tests.conftest import seeds
 
-pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(1200)]
 
-STEPS = 12
+STEPS = 18
 MOST_MACHINES = 4
 MOST_REMEDIES = 15
 
 
 class Operator:
-    def __init__(self, fleet: Fleet, seed: int) -> None:
+    def __init__(self, fleet: Fleet, shops: Shops, seed: int) -> None:
         self.fleet = fleet
+        self.shops = shops
         self.random = random.Random(seed)
         self._names = (f"s{number}" for number in count(4))
         self._begun = time.monotonic()
@@ -35,6 +38,7 @@ class Operator:
         print(f"{time.monotonic() - self._begun:5.0f} s  {words}", flush=True)  # noqa: T201
         deed()
         self.fleet.settle()
+        self.shops.check_ledger()
 
     def step(self) -> None:
         """Each kind of step is as likely as any other, however many machines it applies to."""
@@ -75,6 +79,7 @@ class Operator:
             yield "power", "start all that are down", lambda: [machine.boot() for machine in stopped]
         if len(fleet.machines) < MOST_MACHINES:
             yield "add", "add a server", self._add
+        yield from self.shops.choices()
         yield from (("advice", f"as advised, {words}", deed) for words, deed in fleet.remedies())
 
     def _empty(self, machine: Machine) -> None:
@@ -145,10 +150,13 @@ class Operator:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", seeds(1, full=200))
-def test_the_cluster_stays_one_and_its_advice_makes_it_whole(make_cluster, seed):
+def test_the_cluster_stays_one_and_its_advice_makes_it_whole(make_cluster, request, seed):
     fleet = Fleet(make_cluster(store=None, servers=0, agents=1))
     fleet.start(grown=seed % 2 == 0)
-    operator = Operator(fleet, seed)
+    shops = Shops(fleet)
+    request.addfinalizer(shops.clean_up)
+    shops.start()
+    operator = Operator(fleet, shops, seed)
     for _ in range(STEPS):
         operator.step()
     operator.follow_advice()
@@ -157,3 +165,4 @@ def test_the_cluster_stays_one_and_its_advice_makes_it_whole(make_cluster, seed)
     verdict = fleet.cluster.judge(since, since + 2, jobs=2)
     assert verdict.missed == []
     fleet.settle()
+    shops.check_that_each_works_or_is_named()
