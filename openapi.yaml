@@ -419,6 +419,11 @@ paths:
                   items: {type: string, maxLength: 1000}
                   nullable: true
                   description: With `dry_run`, names of variables that you will add to the cluster's `env` before the jobs.
+                chains:
+                  type: array
+                  items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+                  nullable: true
+                  description: The chains of which `jobs` has all steps. Their other stored steps are deleted.
                 strict: {type: boolean, nullable: true, default: false, description: 'Treat warnings, and jobs that would be refused,
                     as errors.'}
                 applied_set: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', nullable: true, description: The name
@@ -1341,6 +1346,10 @@ paths:
       - {$ref: '#/components/parameters/running'}
       - {$ref: '#/components/parameters/waiting'}
       - {$ref: '#/components/parameters/owner'}
+      - name: chain
+        description: The chain of which the job is a step.
+        in: query
+        schema: {type: string}
       - {$ref: '#/components/parameters/group'}
       - {$ref: '#/components/parameters/calendar'}
       - name: channel
@@ -1553,6 +1562,10 @@ paths:
       - {$ref: '#/components/parameters/running'}
       - {$ref: '#/components/parameters/waiting'}
       - {$ref: '#/components/parameters/owner'}
+      - name: chain
+        description: The chain of which the job is a step.
+        in: query
+        schema: {type: string}
       - {$ref: '#/components/parameters/group'}
       - {$ref: '#/components/parameters/calendar'}
       - name: channel
@@ -4642,7 +4655,7 @@ paths:
       operationId: deleteRole
       x-needs: admin
       tags: [access]
-      summary: Delete a role. This fails while a token has the role. Returns the deleted role.
+      summary: Delete a role. This fails while a token has the role, or an approval names it. Returns the deleted role.
       parameters:
       - name: role
         in: path
@@ -6475,8 +6488,9 @@ components:
             "web:2"` picks two of them. Without tags, the job runs on one node. If it has parents, it gets their tags with the count 1.'
         every_node: {type: boolean, nullable: true, description: 'Runs a job without tags on every node instead of one. If you omit this
             field, a job that runs on every node keeps doing so.'}
-        same_node: {type: boolean, nullable: true, description: 'Runs the job on the node where its parent''s run was, or on all its nodes,
-            and waits if one is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly one parent.'}
+        same_node: {type: boolean, nullable: true, description: 'Runs the job on each node where its parent''s run has ended as required,
+            and waits for one that is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly
+            one parent, or `on`.'}
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
@@ -6549,7 +6563,25 @@ components:
                 or reject a run. It must cover the job. Administrators always may.}
             timeout: {type: string, nullable: true, default: 1d, description: 'How long a run waits for an answer. After that, it is missed.'}
           nullable: true
-          description: Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs.
+          description: 'Makes each run wait until a person approves it, whatever has started it. An edit that changes what would run ends
+            such runs. If you omit this field, the stored value is kept: `null` removes it.'
+        chain: {type: string, nullable: true, description: 'The chain of which the job is a step. `steps` in a file sets it. If you omit
+            this field, the job keeps it, and also `first_step` and `on`.'}
+        first_step: {type: boolean, nullable: true, description: Whether the job begins its chain. Its `concurrency` and `approval` then
+            hold for the whole chain.}
+        'on':
+          type: string
+          enum: [success, failure, always, null]
+          nullable: true
+          default: success
+          description: 'When a step runs: after its parents'' `success`, after the `failure` of any earlier step, or `always`.'
+        nothing_to_do:
+          anyOf:
+          - {type: integer, nullable: true}
+          - type: array
+            items: {type: integer}
+          description: The exit code, or several, with which the job says that it has found nothing to do. Such a run succeeds, but the
+            jobs that follow its success don't run.
         processors:
           type: object
           additionalProperties:
@@ -6726,8 +6758,9 @@ components:
             "web:2"` picks two of them. Without tags, the job runs on one node. If it has parents, it gets their tags with the count 1.'
         every_node: {type: boolean, nullable: true, description: 'Runs a job without tags on every node instead of one. If you omit this
             field, a job that runs on every node keeps doing so.'}
-        same_node: {type: boolean, nullable: true, description: 'Runs the job on the node where its parent''s run was, or on all its nodes,
-            and waits if one is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly one parent.'}
+        same_node: {type: boolean, nullable: true, description: 'Runs the job on each node where its parent''s run has ended as required,
+            and waits for one that is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly
+            one parent, or `on`.'}
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
@@ -6800,7 +6833,25 @@ components:
                 or reject a run. It must cover the job. Administrators always may.}
             timeout: {type: string, nullable: true, default: 1d, description: 'How long a run waits for an answer. After that, it is missed.'}
           nullable: true
-          description: Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs.
+          description: 'Makes each run wait until a person approves it, whatever has started it. An edit that changes what would run ends
+            such runs. If you omit this field, the stored value is kept: `null` removes it.'
+        chain: {type: string, nullable: true, description: 'The chain of which the job is a step. `steps` in a file sets it. If you omit
+            this field, the job keeps it, and also `first_step` and `on`.'}
+        first_step: {type: boolean, nullable: true, description: Whether the job begins its chain. Its `concurrency` and `approval` then
+            hold for the whole chain.}
+        'on':
+          type: string
+          enum: [success, failure, always, null]
+          nullable: true
+          default: success
+          description: 'When a step runs: after its parents'' `success`, after the `failure` of any earlier step, or `always`.'
+        nothing_to_do:
+          anyOf:
+          - {type: integer, nullable: true}
+          - type: array
+            items: {type: integer}
+          description: The exit code, or several, with which the job says that it has found nothing to do. Such a run succeeds, but the
+            jobs that follow its success don't run.
         processors:
           type: object
           additionalProperties:
@@ -6939,9 +6990,9 @@ components:
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
         starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, same_node, retry,
-        approval, catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes,
-        intended, source, removed_from, created_at, updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced,
-        taken_by, blocked_by, outage, applied_set, pruned]
+        approval, chain, first_step, 'on', nothing_to_do, catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention,
+        notify, grace, expected, parameters, notes, intended, source, removed_from, created_at, updated_at, running, waiting, missed_count,
+        last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage, applied_set, pruned]
       properties:
         id: {type: string}
         name: {type: string}
@@ -7024,6 +7075,14 @@ components:
             role: {type: string}
             timeout: {type: string}
           nullable: true
+        chain: {type: string}
+        first_step: {type: boolean}
+        'on':
+          type: string
+          enum: [success, failure, always]
+        nothing_to_do:
+          type: array
+          items: {type: integer}
         catchup:
           type: object
           properties:
@@ -8009,11 +8068,13 @@ components:
     Approval:
       type: object
       description: A run that waits for approval, and what it would run with.
-      required: [job_name, run_id, role, may_answer, scheduled_time, expires_at, trigger, triggered_by, trigger_description, env, parents]
+      required: [job_name, run_id, role, may_answer, scheduled_time, expires_at, trigger, triggered_by, trigger_description, env, parents,
+        earlier_steps]
       properties:
         job_name: {type: string}
         run_id: {$ref: '#/components/schemas/RunId'}
-        role: {type: string, description: 'Its holders may answer, and so may administrators.'}
+        role: {type: string, description: 'Its holders may answer, and so may administrators. If a step and its chain name two, they are
+            joined by `and`.'}
         may_answer: {type: boolean, description: Whether you may.}
         scheduled_time: {type: string, format: date-time}
         expires_at: {type: string, format: date-time, description: When the run is missed if nobody has answered.}
@@ -8029,6 +8090,10 @@ components:
         parents:
           type: array
           items: {$ref: '#/components/schemas/ApprovalParent'}
+        earlier_steps:
+          type: array
+          items: {$ref: '#/components/schemas/ApprovalStep'}
+          description: What the steps of its chain before the parents have returned.
     ApprovalParent:
       type: object
       description: What a parent's run hands on to a run that waits for approval.
@@ -8047,6 +8112,17 @@ components:
           additionalProperties: {}
           nullable: true
           description: The data of each node that has returned any. Null if you may not see the parent's output.
+    ApprovalStep:
+      type: object
+      description: What an earlier step of the chain has returned.
+      required: [job, return_data]
+      properties:
+        job: {type: string}
+        return_data:
+          type: object
+          additionalProperties: {}
+          nullable: true
+          description: The data of each node that has returned any. Null if you may not see the step's output.
     Backfill:
       type: object
       description: A job's newest backfill and its progress.
@@ -8325,7 +8401,7 @@ components:
           enum: [running, waiting, waiting_for_parent, failed, blocked, skipped, unknown, success, not_needed, added_later]
           description: '`blocked`: an earlier step failed or was skipped. `not_needed`: its condition was not met, although nothing went
             wrong. `waiting_for_parent`: it needs a run of a job outside this chain. `unknown`: the history lacks its run.'
-        detail: {type: string, description: 'Why it has no run, in words; else empty.'}
+        detail: {type: string, description: 'Why it has not run, or has done nothing, in words; else empty.'}
         blocked_by:
           type: array
           items: {type: string}
@@ -8772,9 +8848,10 @@ components:
     DeletedJob:
       type: object
       description: A deleted job, which can be brought back until it expires.
-      required: [name, deleted_at, deleted_by, expires_at]
+      required: [name, chain, deleted_at, deleted_by, expires_at]
       properties:
         name: {type: string}
+        chain: {type: string, description: 'The chain of which it was a step, if any.'}
         deleted_at: {type: string, format: date-time}
         deleted_by: {type: string}
         expires_at: {type: string, format: date-time}
@@ -8917,7 +8994,8 @@ components:
         reason:
           type: string
           enum: ['', overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full,
-            cancelled, deleted, no_report, disabled, shadow, missing_data, approval, rejected, no_answer, job_changed, catching_up, unknown_outcome]
+            cancelled, deleted, no_report, disabled, shadow, missing_data, blocked, not_needed, nothing_to_do, approval, rejected, no_answer,
+            job_changed, catching_up, unknown_outcome]
           description: Why it was skipped or missed, or what it is waiting for.
         trigger:
           type: string

@@ -379,16 +379,18 @@ class Client:
         groups: Sequence[str] = (),
         roles: Sequence[str] = (),
         variables: Sequence[str] = (),
+        chains: Sequence[str] = (),
     ) -> list[shapes.Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
         With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels`, `groups`,
         `roles`, `secrets` and the cluster's `variables` that you will create first. `strict` makes warnings errors.
         `prune` disables the other jobs of the `applied_set`, or deletes them with `delete`; `force` does so even if it
-        looks like a mistake."""
+        looks like a mistake. The jobs replace the `chains`, whose other stored steps are deleted."""
         pending = {"calendars": calendars, "channels": channels, "groups": groups, "roles": roles, "secrets": secrets}
         pending["variables"] = variables
         options = {"strict": strict, "applied_set": applied_set, "prune": prune, "delete": delete, "force": force}
+        options |= {"chains": chains}
         body = {"jobs": jobs, "dry_run": dry_run} | {key: value for key, value in (pending | options).items() if value}
         return self._request("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
 

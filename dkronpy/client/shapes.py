@@ -74,7 +74,7 @@ class Approval(TypedDict):
     job_name: str
     run_id: str
     role: str
-    """Its holders may answer, and so may administrators."""
+    """Its holders may answer, and so may administrators. If a step and its chain name two, they are joined by `and`."""
     may_answer: bool
     """Whether you may."""
     scheduled_time: str
@@ -87,6 +87,8 @@ class Approval(TypedDict):
     env: dict[str, str]
     """Its parameters, and the variables of its trigger or schedule."""
     parents: list[dict[str, Any]]
+    earlier_steps: list[dict[str, Any]]
+    """What the steps of its chain before the parents have returned."""
 
 
 class Backfill(_BackfillKeywords):
@@ -210,7 +212,7 @@ class ChainStep(TypedDict):
     Values: `running`, `waiting`, `waiting_for_parent`, `failed`, `blocked`, `skipped`, `unknown`, `success`,
     `not_needed`, `added_later`."""
     detail: str
-    """Why it has no run, in words; else empty."""
+    """Why it has not run, or has done nothing, in words; else empty."""
     blocked_by: list[str]
     """The failed or skipped steps that keep it from running."""
     waiting_for: list[str]
@@ -488,6 +490,8 @@ class DeletedJob(TypedDict):
     """A deleted job, which can be brought back until it expires."""
 
     name: str
+    chain: str
+    """The chain of which it was a step, if any."""
     deleted_at: str
     deleted_by: str
     expires_at: str
@@ -598,8 +602,8 @@ class Execution(TypedDict):
     reason: str
     """Why it was skipped or missed, or what it is waiting for. Values: empty, `overlap`, `paused`, `excluded`,
     `no_target`, `outside_window`, `superseded`, `not_wanted`, `too_many_targets`, `queue_full`, `group_full`,
-    `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`, `approval`, `rejected`, `no_answer`,
-    `job_changed`, `catching_up`, `unknown_outcome`."""
+    `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`, `blocked`, `not_needed`, `nothing_to_do`,
+    `approval`, `rejected`, `no_answer`, `job_changed`, `catching_up`, `unknown_outcome`."""
     trigger: str
     """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
     trigger_type: str
@@ -833,6 +837,11 @@ class Job(TypedDict):
     same_node: bool
     retry: dict[str, Any]
     approval: dict[str, str] | None
+    chain: str
+    first_step: bool
+    on: str
+    """Values: `success`, `failure`, `always`."""
+    nothing_to_do: list[int]
     catchup: dict[str, str]
     queue_limit: int
     concurrency_groups: list[str]
@@ -1597,8 +1606,8 @@ class JobInput(TypedDict, total=False):
     """Runs a job without tags on every node instead of one. If you omit this field, a job that runs on every node keeps
     doing so."""
     same_node: bool | None
-    """Runs the job on the node where its parent's run was, or on all its nodes, and waits if one is away. A run that
-    you start by hand gets the node where the parent ran last. The job needs exactly one parent."""
+    """Runs the job on each node where its parent's run has ended as required, and waits for one that is away. A run
+    that you start by hand gets the node where the parent ran last. The job needs exactly one parent, or `on`."""
     metadata: Mapping[str, Any]
     """Your own labels, for filters and folders. The dashboard shows URLs as links."""
     retries: int | None
@@ -1610,7 +1619,19 @@ class JobInput(TypedDict, total=False):
     depends_on: str | Sequence[Any] | Mapping[str, Any] | None
     """The parents whose runs start the job, instead of `parent_job` or a schedule."""
     approval: str | Sequence[Any] | Mapping[str, Any] | None
-    """Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs."""
+    """Makes each run wait until a person approves it, whatever has started it. An edit that changes what would run ends
+    such runs. If you omit this field, the stored value is kept: `null` removes it."""
+    chain: str | None
+    """The chain of which the job is a step. `steps` in a file sets it. If you omit this field, the job keeps it, and
+    also `first_step` and `on`."""
+    first_step: bool | None
+    """Whether the job begins its chain. Its `concurrency` and `approval` then hold for the whole chain."""
+    on: str | None
+    """When a step runs: after its parents' `success`, after the `failure` of any earlier step, or `always`. Values:
+    `success`, `failure`, `always`."""
+    nothing_to_do: Any
+    """The exit code, or several, with which the job says that it has found nothing to do. Such a run succeeds, but the
+    jobs that follow its success don't run."""
     processors: Mapping[str, Any]
     """What happens to the output of each execution: the options of `log`, `files`, `syslog`, `fluent`, `elasticsearch`,
     `email` and `slack`."""

@@ -29,12 +29,13 @@ _DETAILS: Final = tuple(option for option in OPTIONS if option not in _WORK)
 _UNUSED_DETAILS: Final = {"shell": ("method", "headers", "body"), "http": ("env", "cwd"), "external": _DETAILS}
 """By executor, the defaults that are meant for other jobs."""
 _STARTERS: Final = ("schedule", "schedules", "depends_on", "parent_job")
-_FIRST_STEP_FIELDS: Final = (
+FIRST_STEP_FIELDS: Final = (
     *_STARTERS, "spread", "calendars", "blackouts", "hash", "hash_id", "starts_at", "expires_at", "catchup",
-    "disabled", "ephemeral", "parameters", "approval", "displayname",
+    "disabled", "ephemeral", "parameters", "approval", "displayname", "concurrency",
 )  # fmt: skip
-"""The fields of a chain that are about its start. All others apply to each step."""
+"""The fields of a chain that its first step holds for all. The others are defaults for each step."""
 _UNMERGED: Final = ("body", "depends_on")
+_PLACE_FIELDS: Final = ("chain", "first_step")
 
 
 class ShortFormError(ValueError):
@@ -145,41 +146,86 @@ def _find_executor(job: Mapping[str, Any]) -> str:
 def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
     """Return the jobs that an object in a file stands for: itself, or its steps. Raises ShortFormError."""
     if defaults is not None:
-        _refuse(defaults, ("name", "kind", "renamed_from", "steps"), "can't be a default: write it in each job")
+        _refuse(
+            defaults,
+            ("name", "kind", "renamed_from", "steps", "on", *_PLACE_FIELDS),
+            "can't be a default: write it in each job",
+        )
     _refuse(job, ("defaults",), "belongs beside jobs, at the top of the file. Steps get the fields of their chain")
     outer = [defaults] if defaults else []
     if "steps" not in job.fields:
         _refuse(job, ("step",), "unknown field; did you mean steps?")
         return [_combine([job, *outer])]
     _refuse(job, _WORK, "can't be combined with steps: make it a step")
+    _refuse(job, ("on",), "is for a step that follows others: move it there")
     chain = _name_of(job)
     steps = _steps_of(job)
+    for part in (job, *steps):
+        _refuse(part, _PLACE_FIELDS, "follows from steps: leave it out")
     if any(map(job.fields.get, _STARTERS)):
         _refuse(steps[0], _STARTERS, "the chain already says what starts its first step: keep one of them")
     names = {_name_of(step): f"{chain}-{_name_of(step)}" for step in steps}
     jobs: list[FileJob] = []
     for step in steps:
-        fields = {**step.fields, "name": names[_name_of(step)]}
-        fields |= {key: _rename_parents(fields[key], names) for key in ("depends_on", "parent_job") if key in fields}
+        fields = {"on": None, **step.fields, "name": names[_name_of(step)], "chain": chain, "first_step": not jobs}
+        fields |= {key: rename_parents(fields[key], names) for key in ("depends_on", "parent_job") if key in fields}
         _check_former_name(job, step)
         if former := job.fields.get("renamed_from"):
             fields.setdefault("renamed_from", f"{former}-{_name_of(step)}")
         inherited = [job, *outer]
         if jobs:
             _refuse(step, ("schedule", "schedules"), "only the first step can have one: move it to the chain")
-            inherited = [Part(path, _without(given, _FIRST_STEP_FIELDS)) for path, given in inherited]
+            inherited = [Part(path, _without(given, FIRST_STEP_FIELDS)) for path, given in inherited]
             if fields.get("depends_on") is None and not fields.get("parent_job"):
-                fields["depends_on"] = jobs[-1].fields["name"]
+                fields["depends_on"] = default_parents(fields, [each.fields for each in jobs])
+            if parameters := _with_chain_parameters(jobs[0].fields, fields):
+                fields["parameters"] = parameters
         inherited[0] = Part(job.path, _without(inherited[0].fields, ("steps",)))
         jobs.append(_combine([Part(step.path, fields), *inherited])._replace(chain=chain))
     return jobs
+
+
+def default_parents(step: Mapping[str, Any], earlier: Sequence[Mapping[str, Any]]) -> str | list[str]:
+    """Return the `depends_on` of a step that has none. A step with `on` waits for all earlier steps, and any other
+    follows the last one that is no handler."""
+    if _has_condition(step):
+        names = [each["name"] for each in earlier]
+        return [name for name in names if not any(has_parent(each, name) for each in earlier)]
+    return next(each["name"] for each in reversed(earlier) if each is earlier[0] or not _is_handler(each))
+
+
+def _has_condition(step: Mapping[str, Any]) -> bool:
+    return str(step.get("on") or "success").lower() != "success"
+
+
+def _is_handler(step: Mapping[str, Any]) -> bool:
+    given: Any = step.get("depends_on")
+    parents: Any = given.get("parents") if isinstance(given, dict) else given
+    outcomes = [each.get("on") for each in _objects_in(parents)]
+    return _has_condition(step) or any(str(outcome).lower() == "failure" for outcome in outcomes)
+
+
+def _objects_in(value: object) -> list[Fields]:
+    return [each for each in cast("list[Any]", value) if isinstance(each, dict)] if isinstance(value, list) else []
+
+
+def _with_chain_parameters(first: Fields, step: Fields) -> list[Any]:
+    """Every step declares the chain's parameters, so that it also has them when somebody starts it by hand. Its own
+    come first, so that errors name their places."""
+    own = step.get("parameters") or []
+    if not isinstance(own, list) or not isinstance(shared := first.get("parameters"), list):
+        return []
+    names = {str(each.get("name")) if isinstance(each, dict) else str(each) for each in cast("list[Any]", own)}
+    others: list[Any] = shared
+    return [*own, *(each for each in others if str(each.get("name") if isinstance(each, dict) else each) not in names)]
 
 
 def _check_former_name(chain: Part, step: Part) -> None:
     """A bare name could mean a step, or an unrelated job that the step would then overwrite."""
     name = _name_of(chain)
     former_chain = chain.fields.get("renamed_from") or name
-    if (former := step.fields.get("renamed_from")) and not str(former).startswith((f"{name}-", f"{former_chain}-")):
+    former = step.fields.get("renamed_from")
+    if former and former != name and not str(former).startswith((f"{name}-", f"{former_chain}-")):
         fix = f"write the whole name, {former_chain}-{former}"
         other_fix = f"To make another job a step, first run dkron job rename {former} {name}-{_name_of(step)}"
         raise ShortFormError((*step.path, "renamed_from"), f"{fix}. {other_fix}")
@@ -209,19 +255,19 @@ def _steps_of(chain: Part) -> list[Part]:
     return [Part((*chain.path, "steps", index), step) for index, step in enumerate(steps)]
 
 
-def _rename_parents(value: Any, names: Mapping[str, str]) -> Any:
+def rename_parents(value: Any, names: Mapping[str, str]) -> Any:
     """Replace the names of steps with those of their jobs, in any form of `depends_on`."""
     if isinstance(value, list):
-        return [_rename_parents(item, names) for item in cast("list[Any]", value)]
+        return [rename_parents(item, names) for item in cast("list[Any]", value)]
     if isinstance(value, dict):
         fields: Fields = value
-        return fields | {key: _rename_parents(fields[key], names) for key in ("parents", "job") if key in fields}
+        return fields | {key: rename_parents(fields[key], names) for key in ("parents", "job") if key in fields}
     return names.get(str(value), value)
 
 
 def has_parent(job: Mapping[str, Any], name: str) -> bool:
     given = [job.get("depends_on"), job.get("parent_job")]
-    return _rename_parents(given, {name: ""}) != given
+    return rename_parents(given, {name: ""}) != given
 
 
 def _combine(parts: Sequence[Part]) -> FileJob:
@@ -269,7 +315,7 @@ def _override(outer: Fields, part: Part) -> Fields:
 def _merge(outer: Fields, own: Fields) -> Fields:
     merged = {**outer}
     for name, value in own.items():
-        if value is None and name in outer:
+        if value is None and name in outer and name != "approval":  # An omitted approval is kept.
             del merged[name]
         elif name not in _UNMERGED and isinstance(value, dict) and isinstance(outer.get(name), dict):
             merged[name] = _merge(outer[name], value)

@@ -61,7 +61,7 @@ class RoleRoutes(ContextResource, tag="access"):
 
     @route("DELETE /v1/roles/{role}", Permission.ADMIN, errors=[409, 503, 507], versioned="roles")
     async def delete_role(self, request: Request, name: RecordName) -> RoleDocument:
-        """Delete a role. This fails while a token has the role. Returns the deleted role."""
+        """Delete a role. This fails while a token has the role, or an approval names it. Returns the deleted role."""
         _reject_built_in(name)
         role = await self._catalog.roles.delete(name, by=author_of(request))
         if role is None:

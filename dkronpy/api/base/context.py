@@ -10,13 +10,14 @@ from aiohttp.web import Request
 from dkronpy.api.base.access import caller, require_writable
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import ExtraFields, JobJsonCache
-from dkronpy.api.base.known_names import KnownNames, MatchingNames, calendar_names, names_in
+from dkronpy.api.base.known_names import KnownNames, MatchingNames, calendar_names, find_relation_errors, names_in
 from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.schemas import ToldSchema
 from dkronpy.api.base.services import Services
 from dkronpy.api.base.streams import SseStreams
 from dkronpy.api.base.visibility import Visibility, VisibilityCache
 from dkronpy.cluster.config import Settings
+from dkronpy.core.model.auth.chain_rights import find_chain_refusals
 from dkronpy.core.model.auth.role_limits import Refusal, find_refusals
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import Calendar
@@ -30,7 +31,6 @@ from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.resources import ClusterResources
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.catalog.writers.jobs import parent_errors
 from dkronpy.util.time_slices import cooperatively
 
 # ---- What features add to the core's routes.
@@ -124,7 +124,7 @@ class ApiContext:
         return known._replace(
             groups=scope.possible_groups(known.groups),
             secrets=self.usable_secrets(request, permission),
-            parents=lambda job: parent_errors(mirror, job, visibility.sees_parent),
+            parents=lambda job: find_relation_errors(mirror, job, visibility.sees_parent),
         )
 
     def jobs_marked(self, mark: str) -> set[str]:
@@ -265,8 +265,11 @@ class CallerScope:
         self._teams = self._mirror.teams
 
     def refusals(self, old: Job | None, new: Job) -> Sequence[Refusal]:
-        """Return why the caller's roles forbid this version of a job: for its options, its channels or its groups."""
+        """Return why the caller's roles forbid this version of a job: for its approval, chain, options, channels or
+        groups."""
         access = self._visibility.access
+        if refusals := [*find_chain_refusals(access, self._mirror.chains, old, new)]:
+            return refusals
         if access.allows_all(Permission.EDIT_ALL):
             return ()
         return find_refusals(access, old, new) or self._teams.refusals(access, old, new, self._channels_by_rule)

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.auth.credentials import find_job_secrets, unknown_secret_message
 from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
+from dkronpy.core.model.graph_checks import JobGraph, find_graph_errors
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.references import may_have_references, unknown_channel_message
@@ -25,7 +26,7 @@ class KnownNames(NamedTuple):
     variables: Collection[str] | None
     """The variables of the cluster's settings. With None, a job may use any, but no `$NAME` is taken for one."""
     parents: Callable[[Job], Iterable[JobError]]
-    """Returns the errors in a job's parents."""
+    """Returns the errors in a job's relations to other jobs."""
     keeps_files: bool
     """Whether the history can keep the files of runs."""
 
@@ -65,10 +66,28 @@ def names_in(mirror: Mirror, channels: Container[str], *, keeps_files: bool) -> 
         mirror.concurrency_groups,
         mirror.roles,
         mirror.secrets,
-        mirror.settings.value.env if mirror.settings else (),
-        partial(parent_errors, mirror),
+        _variable_names(mirror),
+        partial(find_relation_errors, mirror),
         keeps_files,
     )
+
+
+def _variable_names(mirror: Mirror) -> Collection[str]:
+    return mirror.settings.value.env if mirror.settings else ()
+
+
+def graph_of(mirror: Mirror) -> JobGraph:
+    return JobGraph(mirror.definitions, mirror.dependents, mirror.chains, _variable_names(mirror))
+
+
+def find_relation_errors(
+    mirror: Mirror, job: Job, can_see: Callable[[str, str], bool] = lambda _job, _other: True
+) -> Iterable[JobError]:
+    """`can_see(job, other)` says whether the job's author may know of another job."""
+    if not (job.parents or job.chain or job.name in mirror.dependents):
+        return ()
+    found = find_graph_errors(graph_of(mirror), {job.name: job}, partial(can_see, job.name))
+    return [*parent_errors(mirror, job, can_see)] or [JobError(error.field, error.message) for error in found]
 
 
 def with_names(known: Container[str], more: Iterable[str]) -> Container[str]:
@@ -104,5 +123,4 @@ def find_unknown_names(job: Job, old: Job | None, known: KnownNames) -> Iterator
     if may_have_references(job):
         used = find_job_secrets(job)
         yield from ((field, unknown_secret_message(name)) for field, name in used if name not in known.secrets)
-    if job.parents:
-        yield from ((error.field, str(error)) for error in known.parents(job))
+    yield from ((error.field, str(error)) for error in known.parents(job))

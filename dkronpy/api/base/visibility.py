@@ -120,7 +120,9 @@ class Visibility:
         if not job.parents or not self.access.allows(Permission.EDIT):
             return job
         # A parent that doesn't exist yet is created by the same request.
-        hidden = self.with_hidden_output(name for name in job.parents if name in self._mirror.jobs)
+        steps = self._mirror.chains.steps_of(job).values()
+        sources = {*job.parents, *(name for step in steps for name in (step.name, *step.parents))} - {job.name}
+        hidden = self.with_hidden_output(name for name in sources if name in self._mirror.jobs)
         return replace(job, private_parents=tuple(sorted(hidden)))
 
     def sees_parent(self, job: str, parent: str) -> bool:

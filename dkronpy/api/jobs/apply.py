@@ -5,7 +5,7 @@ from collections import ChainMap
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
-from itertools import chain
+from itertools import chain, islice
 from operator import attrgetter
 from typing import Annotated, Any, Final, Literal
 
@@ -25,6 +25,7 @@ from dkronpy.api.base.responses import FieldErrorSchema, HttpError, encode, to_p
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs import apply_plan, validation
+from dkronpy.api.jobs.apply_chains import ChainReplacement, refuse_together, with_chain_fields
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.calendars import parse_calendar
 from dkronpy.api.jobs.dialects import Dialect
@@ -42,6 +43,7 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.document import diff_documents
 from dkronpy.core.values.fields import SpecError
+from dkronpy.core.values.scalars import object_or_empty
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
 from dkronpy.storage.store.contract import StoreError
@@ -119,6 +121,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             with other jobs. For forms that check a job while it is typed.
         jobs: A job with `renamed_from: OLD` takes the place of the job OLD, with its history.
         strict: Treat warnings, and jobs that would be refused, as errors.
+        chains: The chains of which `jobs` has all steps. Their other stored steps are deleted.
         applied_set: The name of the set to which the jobs belong from now on.
         prune: Disable the set's other jobs, once all jobs are written.
         delete: With `prune`, delete them instead, also those that were pruned earlier.
@@ -189,7 +192,13 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         plans, batches = await self._validate(request, body)
         for name, plan in plans.items():
             others.pop(plan.former_name or name, None)
+        replacement = ChainReplacement(body, plans, self._mirror, visibility)
+        replaced = replacement.plan_removals()
+        for name in replaced:
+            others.pop(name, None)
+        written = {*plans, *replaced, *(plan.former_name for plan in plans.values())}
         async for plan in cooperatively(plans.values()):
+            plan.written_with = written
             _choose_action(plan, body.applied_set)
             self._check_allowed(request, scope, plan, audited=not preview)
             apply_plan.warn_about_sets(plan, others)
@@ -202,10 +211,15 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             removals = apply_plan.plan_removals(body, others)
             if errors := [*apply_plan.find_removal_errors(body, plans, removals, self._mirror, visibility)]:
                 raise SpecError([("prune", error) for error in errors[: validation.MAX_ERRORS]])
-            async for plan in cooperatively(removals.values()):
-                self._check_allowed(request, scope, plan, audited=not preview)
-            # Dependents go first, because a parent can't be deleted before them.
-            batches += reversed(validation.order_in_batches({name: plan.job for name, plan in removals.items()}, None))
+        if conflicts := [*islice(replacement.find_errors(removals if body.delete else ()), validation.MAX_ERRORS)]:
+            indexes = {name: index for index, name in enumerate(plans)}
+            raise SpecError([(f"jobs.{indexes[job]}.{field}".rstrip("."), text) for job, field, text in conflicts])
+        removals |= replaced
+        async for plan in cooperatively(removals.values()):
+            self._check_allowed(request, scope, plan, audited=not preview)
+        refuse_together([*plans.values(), *replaced.values()])
+        # Dependents go first, because a parent can't be deleted before them.
+        batches += reversed(validation.order_in_batches({name: plan.job for name, plan in removals.items()}, None))
         if body.strict:
             apply_plan.require_no_warnings(plans, removals)
         for plan in chain(plans.values(), removals.values()):
@@ -235,13 +249,13 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         elif plan.action == "renamed":
             # A busy name is no reason to give up yet, because `rename_job` waits for it and checks again.
             with _noting_errors(plan), suppress(NameBusyError):
-                plan.notes = check_rename(self._context, request, plan.former_name, name)
+                plan.notes = check_rename(self._context, request, plan.former_name, name, plan.written_with)
 
     async def _write(self, request: Request, plan: JobPlan, dependents: int) -> None:
         job = plan.job
         with _noting_errors(plan):
             if plan.former_name:
-                plan.notes = await rename_job(self._context, request, plan.former_name, job.name)
+                plan.notes = await rename_job(self._context, request, plan.former_name, job.name, plan.written_with)
             expect = 0
             if plan.stored is not None:
                 # A rename rewrites the job and its dependents, but only an edit changes `since`.
@@ -281,6 +295,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         placement = UNSET if plan.problem or plan.job.disabled else placements.describe(plan.job)
         problem = plan.problem or UNSET
         notes = [*plan.notes]
+        if plan.keeps_approval and not plan.problem:
+            notes.append("it keeps its approval, which the file leaves out. To remove it, write approval: null")
         if plan.ended_runs and not plan.problem:
             notes.append(f"the change ends its waiting runs, because they need approval: {join_names(plan.ended_runs)}")
         return AppliedSchema(
@@ -329,6 +345,7 @@ async def validate_jobs(
     def check(data: object, old: Job | None) -> Job:
         return visibility.mark_private_parents(validation.validate_job(data, Dialect.OWN, names, now=now, old=old))
 
+    given, documents = documents, with_chain_fields(documents, context.services.mirror, visibility)
     renames = apply_plan.RequestedRenames(documents, context.services.mirror, visibility)
     checked: dict[str, JobPlan] = {}
     indexes: dict[str, int] = {}
@@ -347,6 +364,7 @@ async def validate_jobs(
             job, warnings = check_job(data, None if stored is None else stored.value, check)
             plan = checked[name] = JobPlan(job, stored, [FieldErrorSchema(*each) for each in warnings])
             renames.add_to(plan)
+            plan.keeps_approval = job.approval is not None and "approval" not in object_or_empty(given[index])
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
     jobs = {name: each.job for name, each in checked.items()}
@@ -404,7 +422,14 @@ def _choose_action(plan: JobPlan, applied_set: str | None) -> None:
 def _is_same(job: Job, old: Job) -> bool:
     if job.applied_set and (old.pruned or old.applied_set != job.applied_set):
         return False
-    comparable = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
+    comparable = replace(
+        job,
+        since=old.since,
+        same_work_since=old.same_work_since,
+        created=old.created,
+        source=old.source,
+        removed_from=old.removed_from,
+    )
     return comparable == old or job.to_document(old) == old.to_document()
 
 

@@ -1,7 +1,7 @@
 """Compares the jobs of `POST /v1/apply` with the other stored jobs: which are renamed or pruned, and what looks like a
 mistake. Nothing here writes."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -12,7 +12,7 @@ from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.file_checks import find_former_names, strict_message
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
 from dkronpy.core.model.apply_request import ApplyRequest
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import Job, keep_revision
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.fields import (
@@ -41,6 +41,11 @@ class JobPlan:
     action: ApplyAction = "unchanged"
     former_name: str = ""
     """Empty unless the job is still to be renamed."""
+    has_former_name: bool = False
+    """Whether the request names one, even if the rename has taken place."""
+    written_with: Container[str] = ()
+    """The names of all stored jobs that the request writes or removes."""
+    keeps_approval: bool = False
     problem: str = ""
     notes: Sequence[str] = ()
     ended_runs: Sequence[str] = ()
@@ -70,10 +75,19 @@ def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, Job
 
 def find_ended_runs(plan: JobPlan, mirror: Mirror) -> Sequence[str]:
     """Return the ids of the runs that the edit ends, because an approval only holds for one definition."""
-    if plan.stored is None or plan.action == "unchanged" or not (plan.stored.value.approval or plan.job.approval):
+    if plan.stored is None or plan.action == "unchanged":
         return ()
-    unfinished = unfinished_executions(mirror, plan.stored.value.name)
-    return sorted({str(each.run_id) for each in unfinished if each.state is ExecutionState.QUEUED})
+    old = plan.stored.value
+    name = plan.former_name or old.name
+    first = mirror.chains.first_step(old.chain)
+    if not (old.approval or plan.job.approval or (first and first.approval)):
+        return ()
+    if keep_revision(replace(plan.job, created=old.created), old).same_work_since:
+        return ()
+    steps = mirror.chains.steps_of(old) if first and first.approval else (name,)
+    unfinished = (each for step in steps for each in unfinished_executions(mirror, step))
+    waiting = (each for each in unfinished if each.state is ExecutionState.QUEUED)
+    return sorted({str(each.run_id) for each in waiting if each.job == name or not each.follows_step})
 
 
 def warn_about_sets(plan: JobPlan, others: Mapping[str, Versioned[Job]]) -> None:
@@ -128,6 +142,7 @@ class RequestedRenames:
                 _warn_if_times_move(plan, hash_id)
             return
         plan.job = replace(job, hash_id=job.hash_id or hash_id)
+        plan.has_former_name = True
         if former in self._pending:
             if former in self._requested:
                 fix = "remove it, and use that name again only after the rename"

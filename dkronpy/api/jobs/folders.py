@@ -92,6 +92,8 @@ class JobFilters(msgspec.Struct):
     waiting: query.SwitchBoolean
     """Jobs with a run that waits for its turn or for a node, or all others."""
     owner: query.QueryText
+    chain: query.QueryText
+    """The chain of which the job is a step."""
     group: query.QueryText
     """A concurrency group of the job."""
     calendar: query.QueryText
@@ -116,6 +118,8 @@ class JobFilters(msgspec.Struct):
             yield lambda job: part in job.name or part in job.displayname.lower()
         if self.owner:
             yield lambda job: job.owner == self.owner
+        if self.chain:
+            yield lambda job: job.chain == self.chain
         if self.group:
             yield lambda job: self.group in job.concurrency_groups
         if self.calendar:

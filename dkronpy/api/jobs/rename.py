@@ -1,7 +1,8 @@
 """POST /v1/jobs/{job}/rename: checks a rename, and waits until the leader has carried it out."""
 
 import asyncio
-from collections.abc import Iterator
+import dataclasses
+from collections.abc import Container, Iterator
 from contextlib import suppress
 from typing import Annotated, Final
 
@@ -10,14 +11,19 @@ from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of, raise_refusals
 from dkronpy.api.base.context import ApiContext
+from dkronpy.api.base.known_names import graph_of
 from dkronpy.api.base.parameters import InBody, JobName
 from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.graph_checks import JobGraph, find_lost_variables
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.parent_variables import variable_name
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Name
+from dkronpy.storage.catalog.writing import JobError
 
 WAIT_SECONDS: Final = 10.0
 """How long a request waits for an earlier rename or a deleted job to free the names, and then for the leader."""
@@ -49,9 +55,9 @@ class RenameRoutes(ContextResource, tag="jobs"):
         return RenamedSchema(body.name, name, await rename_job(self._context, request, name, body.name))
 
 
-def check_rename(context: ApiContext, request: Request, old: str, new: str) -> list[str]:
+def check_rename(context: ApiContext, request: Request, old: str, new: str, rewritten: Container[str]) -> list[str]:
     """Return the notices about a rename, or raise HttpError or JobError if it is impossible. The limits of roles are
-    not checked for a caller who may only read."""
+    not checked for a caller who may only read. The request also writes the `rewritten` jobs, and has checked them."""
     services = context.services
     visibility = context.visibility(request)
     if old not in visibility.jobs:
@@ -67,10 +73,26 @@ def check_rename(context: ApiContext, request: Request, old: str, new: str) -> l
         if not all(visibility.allows(Permission.EDIT, name) for name in services.mirror.dependents.get(old, ())):
             raise_refusals([("name", f"{old!r} is the parent of jobs that you may not edit: ask an administrator")])
     services.catalog.renames.check(rename)
+    _check_variables(graph_of(services.mirror), rename, job, rewritten, visibility)
     return list(_find_notices(context, request, job, renamed))
 
 
-async def rename_job(context: ApiContext, request: Request, old: str, new: str) -> list[str]:
+def _check_variables(
+    before: JobGraph, rename: Rename, job: Job, rewritten: Container[str], visibility: Visibility
+) -> None:
+    """Raise JobError if another job uses a variable that has the old name in it."""
+    others = [before.stored[name] for name in sorted(before.concerned_by(job))]
+    after = dataclasses.replace(before, written={each.name: each for each in map(rename.job, (job, *others))})
+    for other in others:
+        if other.name not in rewritten and (lost := find_lost_variables(before, after, other, rename.job(other))):
+            user = other.name if visibility.sees(other.name) else "a job that your roles don't show"
+            fix = "change both jobs in one file, with renamed_from, and apply that"
+            raise JobError("name", f"{user} uses the variable ${lost[0]}, which has the old name in it: {fix}")
+
+
+async def rename_job(
+    context: ApiContext, request: Request, old: str, new: str, rewritten: Container[str] = ()
+) -> list[str]:
     """Rename a job and return the notices. Raises what `check_rename` raises, and StoreError."""
     mirror = context.services.mirror
     renames = context.services.catalog.renames
@@ -81,7 +103,7 @@ async def rename_job(context: ApiContext, request: Request, old: str, new: str) 
                     await renames.wait_until_ended(id)
             if new not in mirror.jobs:
                 await mirror.wait_until_absent(mirror.keys.state, new)
-    notices = check_rename(context, request, old, new)
+    notices = check_rename(context, request, old, new, rewritten)
     id = await renames.request(Rename(old, new, mirror.jobs[old].value.created), by=author_of(request))
     try:
         await asyncio.wait_for(renames.wait_until_ended(id), WAIT_SECONDS)
@@ -97,6 +119,9 @@ async def rename_job(context: ApiContext, request: Request, old: str, new: str) 
 def _find_notices(context: ApiContext, request: Request, old: Job, new: Job) -> Iterator[str]:
     if new.hash_id and not old.hash_id:
         yield f"its times derive from its name, so it gets hash_id: {old.name}; without that they would move"
+    if old.name in context.services.mirror.dependents:
+        was, becomes = (variable_name(job.name, "") for job in (old, new))
+        yield f"programs of its dependent jobs that read variables such as {was}DATA must read {becomes}DATA"
     if old.is_external:
         yield f"hosts that report its runs by name, as dkron record does, must use {new.name}; its ping URL stays"
     for name, role in sorted(context.services.mirror.roles.items()):

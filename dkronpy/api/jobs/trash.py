@@ -9,6 +9,7 @@ from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of, raise_refusals
 from dkronpy.api.base.describe import Doc, JobDocument
+from dkronpy.api.base.known_names import find_relation_errors
 from dkronpy.api.base.parameters import PathText
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond_bytes
@@ -28,6 +29,8 @@ class DeletedJobSchema(msgspec.Struct, frozen=True):
     """A deleted job, which can be brought back until it expires."""
 
     name: str
+    chain: str
+    """The chain of which it was a step, if any."""
     deleted_at: Timestamp
     deleted_by: str
     expires_at: Timestamp
@@ -60,6 +63,8 @@ class TrashRoutes(ContextResource, tag="jobs"):
         raise_refusals(self._context.scope(request).refusals(None, job))
         for error in parent_errors(self._mirror, job, visibility.sees_parent):
             raise error
+        for error in find_relation_errors(self._mirror, job, visibility.sees_parent) if job.chain else ():
+            raise error
         needed = (reference for reference in sorted(find_references(job)) if reference.kind not in ("address", "mail"))
         if missing := [*filter(None, map(self._context.provisions.describe_missing, needed))]:
             raise HttpError(409, f"job {name!r} can't be brought back: {'; '.join(missing)}")
@@ -90,4 +95,6 @@ class TrashRoutes(ContextResource, tag="jobs"):
 
 
 def _describe(record: DeletedJob) -> DeletedJobSchema:
-    return DeletedJobSchema(record.job.name, format_rfc3339(record.since), record.by, format_rfc3339(record.expires))
+    return DeletedJobSchema(
+        record.job.name, record.job.chain, format_rfc3339(record.since), record.by, format_rfc3339(record.expires)
+    )

@@ -9,6 +9,7 @@ import msgspec
 
 from dkronpy.api.base.known_names import ALL_NAMES, KnownNames, find_unknown_names
 from dkronpy.api.jobs.dialects import Dialect, amend, translate
+from dkronpy.api.jobs.kept_fields import list_cleared_fields, with_kept_fields
 from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mistakes
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
@@ -70,6 +71,7 @@ def read_job(data: object, dialect: Dialect, known: KnownNames, *, now: TimeNs, 
     if not isinstance(data, dict):
         return parse_job(data), []  # This raises the error.
     document, notes = translate(data, dialect)
+    document = with_kept_fields(document, old)
     if dialect is not Dialect.BACKUP:
         try:
             return _check(document, dialect, known, now, old, amended=False), notes
@@ -324,7 +326,7 @@ def apply_job_patch(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
     if job.executor == "shell" and isinstance(config, dict) and isinstance(config.get("env"), dict):
         env = environment.parse_environment(job.executor_config.get("env") or "{}")
         shown["executor_config"] = {**job.executor_config, "env": env}
-    return merge_patch(shown, patch)
+    return merge_patch(shown, patch) | dict(list_cleared_fields(patch))
 
 
 def merge_patch(target: Any, patch: Any) -> Any:

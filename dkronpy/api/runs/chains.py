@@ -16,7 +16,7 @@ from dkronpy.api.runs.related_runs import RelatedRunReader
 from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.dependency import ParentOutcome
-from dkronpy.core.model.runs.execution import ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey, ParentStatus
 from dkronpy.core.related_runs.chain_progress import ChainState, ChainStep, StepRun, StepState, chain_state
 from dkronpy.util.plain_text import join_names
 
@@ -42,7 +42,7 @@ class ChainStepSchema(msgspec.Struct, frozen=True):
     """`blocked`: an earlier step failed or was skipped. `not_needed`: its condition was not met, although nothing went
     wrong. `waiting_for_parent`: it needs a run of a job outside this chain. `unknown`: the history lacks its run."""
     detail: str
-    """Why it has no run, in words; else empty."""
+    """Why it has not run, or has done nothing, in words; else empty."""
     blocked_by: list[str]
     """The failed or skipped steps that keep it from running."""
     waiting_for: list[str]
@@ -119,7 +119,12 @@ def _describe(
 
 
 def _explain(step: ChainStep, causes: str) -> str:
+    last = step.runs[0].executions[-1] if step.runs and step.runs[0].executions else None
     match step.state:
+        case StepState.NOT_NEEDED if last is not None:
+            return last.error
+        case StepState.SUCCESS if step.runs[0].status is ParentStatus.NOTHING_TO_DO:
+            return "it had nothing to do"
         case StepState.BLOCKED:
             return f"{causes} did not succeed"
         case StepState.WAITING if step.causes:

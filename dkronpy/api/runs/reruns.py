@@ -22,7 +22,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
-from dkronpy.core.model.runs.execution import ExecutionState, Reason, TriggerOrigin
+from dkronpy.core.model.runs.execution import ExecutionState, NodeResult, Reason, TriggerOrigin
 from dkronpy.core.model.trigger_requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.planner.chains.graph import find_reachable, find_side_parents, find_steps
 from dkronpy.core.planner.run import Run
@@ -108,12 +108,19 @@ class RerunRoutes(ContextResource, tag="jobs"):
         names = spec.nodes if isinstance(spec.nodes, tuple) else ()
         choice = NodeChoice()
         if names or not (spec.nodes == "all" or run.succeeded):
-            choice = choose_nodes(job, run.node_results(), names, candidates_of(self._services).for_job(job))
+            unprepared = {node for parent in (run.origin.parents if run.origin else ()) for node in parent.left_out}
+            results = [result for result in run.node_results() if result.node not in unprepared]
+            if unprepared and not names and results and all(result.success for result in results):
+                raise RerunError("run", f"only its parent has failed, on {join_names(sorted(unprepared))}: rerun that")
+            choice = choose_nodes(job, results, names, candidates_of(self._services).for_job(job))
         job_of = self._mirror.definitions.get
         side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
-        record = build_rerun(run, choice.nodes, side_runs, job_of, now=self._now(), by=author_of(request))
+        record = build_rerun(
+            run, choice.nodes, side_runs, job_of, self._mirror.chains, now=self._now(), by=author_of(request)
+        )
         env = self._validate_env(request, job, run, record.env, spec)
-        record = replace(record, env=env, kept=choice.kept, traceparent=traceparent_of(request))
+        left_out = (NodeResult(node, False) for parent in record.parents for node in parent.left_out)
+        record = replace(record, env=env, kept=(*choice.kept, *left_out), traceparent=traceparent_of(request))
         return record, [*choice.warnings, *self._find_warnings(job, run)]
 
     async def _find_runs(self, request: Request, name: str, id: str | None) -> tuple[Run, Run]:
@@ -142,7 +149,10 @@ class RerunRoutes(ContextResource, tag="jobs"):
             raise RerunError("run", f"{first.count} runs in a row did not start: use {rerun_command(first)}")
         if first.scheduled_time > self._now() and not named.may_have_run:
             raise RerunError("run", f"run {named.run_id} was planned for a time in the future: trigger it again")
-        return named, series.latest_of(named)
+        latest = series.latest_of(named)
+        if latest.first.reason in (Reason.BLOCKED, Reason.NOT_NEEDED):
+            raise RerunError("run", f"this step was not meant to run, because {latest.first.error}: rerun that step")
+        return named, latest
 
     def _pick_failure(self, request: Request, name: str, series: RunSeries) -> Run:
         """Return the job's newest open failure. But if the job works and another step has failed since, the user

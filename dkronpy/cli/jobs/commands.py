@@ -3,22 +3,19 @@
 A shadow is a job whose fires are recorded but start nothing."""
 
 from argparse import Namespace
-from collections.abc import Generator, Iterable, Iterator
+from collections import deque
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Final, cast
 
-from dkronpy.cli.jobs.details import (
-    describe_job,
-    describe_job_state,
-    describe_parents,
-    describe_placement,
-    describe_script,
-    note_set,
-)
+from dkronpy.cli.jobs.chains import list_deletions, list_undeletions, show_chain
+from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents, describe_placement, note_set
 from dkronpy.cli.jobs.schedules import build_fire_listing
 from dkronpy.client import ClientError, Conflict, NotFound, Refused
+from dkronpy.console.chain_names import fetch_job_or_steps, fetch_steps, or_chain
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.console.job_words import describe_script
 from dkronpy.console.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
 from dkronpy.console.parser import CommandParser, add_count, add_flag, add_pairs, add_time
 from dkronpy.console.terminal import format_relative, format_time
@@ -60,7 +57,7 @@ def add_commands(commands: CommandParser) -> None:
     group.sections = _HELP_SECTIONS
     _add_list_command(group)
 
-    show = group.add_command("show", show_job, "show a job, its state and its results")
+    show = group.add_command("show", or_chain(show_job, show_chain), "show a job, its state and its results")
     show.examples = ["dkron job show backup --format yaml > backup.yml"]
     show.add_argument("name", metavar="JOB")
 
@@ -83,19 +80,25 @@ def add_commands(commands: CommandParser) -> None:
         switch.set_defaults(disabled=verb == "disable")
         switch.add_argument("names", metavar="JOB", nargs="+")
 
-    kill = group.add_command("kill", kill_job, "kill a job's running and queued executions, but keep its schedule")
+    kill = group.add_command(
+        "kill", or_chain(kill_job, _kill_chain), "kill a job's running and queued executions, but keep its schedule"
+    )
     kill.add_argument("name", metavar="JOB")
 
-    toggle = group.add_command("toggle", toggle_job, "disable an enabled job, or enable a disabled one")
+    toggle = group.add_command("toggle", or_chain(toggle_job), "disable an enabled job, or enable a disabled one")
     toggle.add_argument("name", metavar="JOB")
 
-    upcoming = group.add_command("next", list_next_fires, "show the next run times of a job, in its time zone")
+    upcoming = group.add_command(
+        "next", or_chain(list_next_fires), "show the next run times of a job, in its time zone"
+    )
     upcoming.examples = ["dkron job next backup --count 20"]
     upcoming.add_argument("name", metavar="JOB")
     add_count(upcoming, "--count", "N", "how many", default=5)
 
     explain = group.add_command(
-        "explain", explain_job, "explain why a job ran, did not run, ran late or will run, and who was notified"
+        "explain",
+        or_chain(explain_job, _explain_chain),
+        "explain why a job ran, did not run, ran late or will run, and who was notified",
     )
     explain.examples = ["dkron job explain backup", "dkron job explain backup --at 2026-11-20T02:30"]
     explain.add_argument("name", metavar="JOB")
@@ -218,27 +221,34 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
 
     deleted: list[Job | DeletedJob] = []
 
-    def delete(name: str) -> Job | DeletedJob:
-        try:
-            deleted.append(context.client.delete_job(name))
-        except NotFound:
-            if not arguments.purge:
-                raise
-            deleted.append(context.client.purge_job(name)[0])
-        else:
-            if arguments.purge:
-                context.client.purge_job(deleted[-1]["name"])
-        return deleted[-1]
+    remaining = deque[str](arguments.names)
+
+    def delete_each() -> Iterator[Job | DeletedJob]:
+        while remaining:
+            name = remaining.popleft()
+            try:
+                deleted.append(context.client.delete_job(name))
+            except NotFound:
+                if steps := fetch_steps(context.client, name):
+                    remaining.extendleft(reversed([*list_deletions(steps)]))
+                    continue
+                if not arguments.purge:
+                    raise
+                deleted.append(context.client.purge_job(name)[0])
+            else:
+                if arguments.purge:
+                    context.client.purge_job(deleted[-1]["name"])
+            yield deleted[-1]
 
     def describe(job: Job | DeletedJob) -> str:
         way_back = " for good." if arguments.purge else f". To bring it back: dkron job undelete {job['name']}"
         return f"Deleted job {job['name']}{way_back}"
 
     try:
-        context.output.print_each(map(delete, arguments.names), describe)
+        context.output.print_each(delete_each(), describe)
     except ClientError as error:
-        if remaining := arguments.names[len(deleted) + 1 :]:
-            error.add_note(f"The later jobs were not deleted: {join_names(remaining)}")
+        if remaining:
+            error.add_note(f"The later jobs were not deleted: {join_names([*remaining])}")
         raise
     finally:
         for job in deleted:
@@ -257,10 +267,20 @@ _DELETED_JOB_LISTING: Final = Listing(
 
 def undelete_jobs(context: CommandContext, arguments: Namespace) -> None:
     if arguments.names:
-        jobs = map(context.client.undelete_job, arguments.names)
+        jobs = (job for name in arguments.names for job in _undelete(context, name))
         context.output.print_each(jobs, lambda job: f"Brought back job {job['name']}.")
     else:
         context.output.print_rows(context.client.deleted_jobs(), _DELETED_JOB_LISTING, "No deleted jobs.")
+
+
+def _undelete(context: CommandContext, name: str) -> Iterator[Job]:
+    """Bring back a job, or else the steps of a chain."""
+    try:
+        yield context.client.undelete_job(name)
+    except NotFound:
+        if not (steps := list_undeletions(context.client.deleted_jobs(), name)):
+            raise
+        yield from map(context.client.undelete_job, steps)
 
 
 def detach_job(context: CommandContext, arguments: Namespace) -> None:
@@ -280,7 +300,8 @@ def toggle_job(context: CommandContext, arguments: Namespace) -> None:
 def set_disabled(context: CommandContext, arguments: Namespace) -> None:
     state = "disabled" if arguments.disabled else "enabled"
     # Reading all jobs first means that a mistyped name changes nothing.
-    was_disabled = {job["name"]: job["disabled"] for job in map(context.client.job, arguments.names)}
+    firsts = [fetch_job_or_steps(context.client, name)[0] for name in arguments.names]
+    was_disabled = {job["name"]: job["disabled"] for job in firsts}
 
     def describe(job: Job) -> str:
         if was_disabled[job["name"]] == job["disabled"]:
@@ -305,16 +326,21 @@ def _note_consequences(context: CommandContext, job: Job) -> None:
         note_disabled(context, job["name"])
 
 
-def kill_job(context: CommandContext, arguments: Namespace) -> None:
+def _kill_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> None:
+    """Handlers are spared, because they clean up after the others."""
+    kill_job(context, arguments, [job["name"] for job in steps if job["on"] == "success"])
+
+
+def kill_job(context: CommandContext, arguments: Namespace, steps: Sequence[str] = ()) -> None:
     from dkronpy.console.unfinished_runs import list_unfinished
 
     name = arguments.name
-    unfinished = list_unfinished(context, name)
+    unfinished = [execution for job in steps or (name,) for execution in list_unfinished(context, job)]
 
     def kill_each() -> Iterator[Execution]:
         for execution in unfinished:
             try:
-                yield context.client.kill(name, execution["id"])
+                yield context.client.kill(execution["job_name"], execution["id"])
             except Conflict as error:  # It has just ended, or runs outside the cluster.
                 context.warn(f"{execution['id']}: {error}")
 
@@ -341,7 +367,19 @@ def _describe_recipients(explanation: Explanation) -> Iterable[Detail]:
             yield Detail(f"  {label}", recipient["explanation"], "red" if recipient["state"] == "undelivered" else "")
 
 
-def explain_job(context: CommandContext, arguments: Namespace) -> None:
+def _explain_chain(context: CommandContext, arguments: Namespace, _steps: Sequence[Job]) -> None:
+    explain_job(context, arguments, with_steps=True)
+
+
+def _describe_steps(context: CommandContext, explanation: Explanation) -> Iterable[Detail]:
+    from dkronpy.cli.runs.chains import describe_newest_run, describe_run
+
+    if executions := explanation["executions"]:
+        return describe_run(context, explanation["job"], executions[0]["group"], "The chain")
+    return describe_newest_run(context, explanation["job"])
+
+
+def explain_job(context: CommandContext, arguments: Namespace, *, with_steps: bool = False) -> None:
     with _pointing_to_kept_runs(context, arguments.name):
         explanation = context.client.explain(arguments.name, arguments.at, minute=True, around=_NEARBY_FIRE_COUNT)
     definition = explanation["definition"] or {}
@@ -354,6 +392,7 @@ def explain_job(context: CommandContext, arguments: Namespace) -> None:
         Detail("At", format_time(explanation["at"])),
         Detail("Verdict", verdict, _VERDICT_STYLES.get(explanation["verdict"], "")),
         Detail("Because", explanation["explanation"]),
+        *(_describe_steps(context, explanation) if with_steps else ()),
         *_describe_recipients(explanation),
         Detail("Before", _format_nearby_fires(explanation["before"])),
         Detail("After", _format_nearby_fires(explanation.get("after", ()))),

@@ -6,11 +6,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from dkronpy.console.context import CommandContext
+from dkronpy.console.job_words import describe_idle_state
 from dkronpy.console.output import Detail, format_pairs, state_style
 from dkronpy.console.terminal import format_blackout, format_escalation, format_moment, format_seconds
 
 if TYPE_CHECKING:
-    from dkronpy.client import GraphJob, Job, Placement, Silence
+    from dkronpy.client import Job, Placement, Silence
 
 
 def describe_job_state(job: Job) -> str:
@@ -25,28 +26,17 @@ def describe_job_state(job: Job) -> str:
     return "waiting" if waiting and "failed" not in job["status"] else describe_idle_state(job)
 
 
-def describe_idle_state(job: Job | GraphJob) -> str:
-    """Return why a job doesn't run, or else how its newest run ended."""
-    if job["disabled"]:
-        return "disabled"
-    return "shadow" if job.get("shadow") else job["status"] or "never ran"
-
-
 def describe_parents(job: Job) -> str:
     """Name on one line the parent jobs, whose runs trigger this job."""
     depends_on = job.get("depends_on")
     if not depends_on:
         return f"after {job['parent_job']}" if job["parent_job"] else ""
+    if (condition := job.get("on", "success")) != "success":
+        return "always, after the earlier steps" if condition == "always" else "if an earlier step has failed"
     parts = [
         parent["job"] + ("" if parent["on"] == "success" else f" ({parent['on']})") for parent in depends_on["parents"]
     ]
     return f"after {(' and ' if depends_on['require'] == 'all' else ' or ').join(parts)}"
-
-
-def describe_script(job: Job) -> str:
-    """Describe the job's script on one line, or return "" if it has none."""
-    count = len((job["executor_config"] or {}).get("script", "").splitlines())
-    return f"a script of {count} {'line' if count == 1 else 'lines'}" if count else ""
 
 
 def describe_placement(placement: Placement | None) -> str:
@@ -142,7 +132,8 @@ def _describe_schedule(job: Job) -> Iterator[Detail]:
     yield Detail("Calendars", ", ".join(job.get("calendars", ())))
     yield Detail("Blackouts", "\n".join(map(format_blackout, job.get("blackouts", ()))))
     depends_on = job.get("depends_on") or {}
-    window = f" within {depends_on['window']}" if depends_on.get("window") and depends_on["require"] == "all" else ""
+    window = f" within {depends_on['window']}" if depends_on.get("require") == "all" and not job.get("chain") else ""
+    yield Detail("Step of", job.get("chain", ""))
     yield Detail("Runs after", describe_parents(job).removeprefix("after ") + window)
     yield Detail("Parents' runs", "the newest" if depends_on.get("match") == "newest" else "")
 
@@ -159,6 +150,7 @@ def _describe_run_policies(job: Job) -> Iterator[Detail]:
     yield Detail("Queue", f"up to {job['queue_limit']} waiting runs" if "queue_limit" in job else "")
     if approval := job.get("approval"):
         yield Detail("Approval", f"by the role {approval['role']}, within {approval['timeout']}")
+    yield Detail("Nothing to do", ", ".join(f"exit code {code}" for code in job.get("nothing_to_do", ())))
     yield Detail("Node", "the same as its parent" if job.get("same_node") else "")
     yield Detail("Waits for node", target if (target := job.get("wait_for_target", "0s")) != "0s" else "")
     yield Detail("Catch-up", f"{catchup['policy']} within {catchup['window'] or 'half the interval (1m to 12h)'}")

@@ -80,7 +80,8 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
     with EditedFile(context, name, to_yaml(get_editable_fields(job))) as draft:
         while draft.edit(remarks):
             try:
-                change = _write_job(context, _parse_job(name, draft.text), etag)
+                removed = {field: None for field in ("approval", "chain") if job.get(field)}  # Else they are kept.
+                change = _write_job(context, removed | _parse_job(name, draft.text), etag)
             except InvalidJobError as error:
                 remarks = ("The job was not changed:", *(f"  {line}" for line in str(error).splitlines()))
             except Conflict:
@@ -140,7 +141,7 @@ def _apply_options(job: Job, arguments: Namespace) -> dict[str, Any]:
             target = target[key]
             if not isinstance(target, dict):
                 raise UsageError(f"--set {path}: {key} can only be set as a whole, or changed in the editor")
-        target[field] = value
+        target[field] = None if path == "approval" and value in ("", "null") else value
     return fields
 
 

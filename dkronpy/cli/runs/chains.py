@@ -6,10 +6,15 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from dkronpy.cli.runs.executions import describe_cause
-from dkronpy.cli.runs.logs import InterleavedPrinter, filter_started, poll
+from dkronpy.cli.runs.logs import (
+    InterleavedPrinter,
+    fetch_newest_execution,
+    filter_started,
+    poll,
+)
 from dkronpy.client import NotFound, Refused
 from dkronpy.console.context import CommandContext, ExitCode
-from dkronpy.console.output import Column, Listing, state_style
+from dkronpy.console.output import Column, Detail, Listing, state_style
 from dkronpy.console.terminal import format_elapsed
 
 if TYPE_CHECKING:
@@ -47,6 +52,20 @@ def await_chain(context: CommandContext, job: str, group: int, *, follow: bool) 
         if row["state"] == "failed":
             context.note(f"  Run again from there: dkron job rerun {row['job_name']} {row['run_id']} --follow --chain")
     return ExitCode.RUN_FAILED
+
+
+def describe_newest_run(context: CommandContext, first_step: str) -> Iterator[Detail]:
+    if newest := fetch_newest_execution(context.client, first_step):
+        yield from describe_run(context, first_step, newest["group"], "Newest run")
+
+
+def describe_run(context: CommandContext, job: str, group: int, label: str) -> Iterator[Detail]:
+    """Yield the outcome of a chain's run, and that of each step."""
+    chain = context.client.chain(job, group)
+    yield Detail(label, f"{chain['state']} ({group})", state_style(chain["state"]))
+    for row in map(_summarize, chain["steps"]):
+        outcome = f"{row['state'].replace('_', ' ')}: {row['cause']}"
+        yield Detail(f"  {row['job_name']}", outcome.removesuffix(": "))
 
 
 def _poll_to_end(context: CommandContext, job: str, group: int, *, follow: bool) -> Chain:
@@ -96,7 +115,7 @@ def _summarize(step: ChainStep) -> dict[str, Any]:
     run: Mapping[str, Any] = next((run for run in step["runs"] if run["state"] == step["state"]), {})
     failures = [execution for execution in run.get("executions", ()) if not execution["success"]]
     cause = step["detail"]
-    if failures and step["state"] != "success":
+    if failures and step["state"] not in ("success", "blocked", "not_needed"):
         last = failures[-1]
         ending = f"exit code {last['exit_code']}" if last["state"] == "failed" else last["state"].replace("_", " ")
         cause = describe_cause(last) or f"{ending} on {last['node_name']}"

@@ -5,17 +5,19 @@ A run, which is identified by its `group` number, has one execution for each nod
 import time
 import zlib
 from argparse import ArgumentTypeError, Namespace
-from collections.abc import Callable, Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.client.transport import Waiting
+from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
 from dkronpy.console.parser import CommandParser
 from dkronpy.core.model.runs.cut_output import format_gap
 
 if TYPE_CHECKING:
-    from dkronpy.client import Client, Execution, RunResult
+    from dkronpy.client import Client, Execution, Job, RunResult
 
 
 ACTIVE_STATES: Final = ("queued", "dispatched", "running")
@@ -232,7 +234,9 @@ class InterleavedPrinter:
 
 
 def add_commands_to(group: CommandParser) -> None:
-    logs = group.add_command("logs", show_logs, "print the output of a job's newest run, or of another one")
+    logs = group.add_command(
+        "logs", or_chain(show_logs, _show_chain_logs), "print the output of a job's newest run, or of another one"
+    )
     logs.details = "Prints the output of all attempts. If the run has several nodes, each line begins with its node."
     logs.examples = ["dkron job logs backup", "dkron job logs backup --follow"]
     logs.add_argument("name", metavar="JOB")
@@ -270,6 +274,22 @@ def show_logs(context: CommandContext, arguments: Namespace) -> None:
             pass
     else:
         print_run(context, job, group)
+
+
+def _show_chain_logs(context: CommandContext, arguments: Namespace, _steps: Sequence[Job]) -> None:
+    """Print the output of all steps. The argument `name` is that of the first."""
+    job = arguments.name
+    run = arguments.group.partition("-")[0] if arguments.group else ""
+    group = int(run) if run else _fetch_newest_group(context, job, wait=arguments.follow)
+    printers = defaultdict[str, InterleavedPrinter](lambda: InterleavedPrinter(context))
+    for chain in poll(lambda: context.client.chain(job, group)):
+        for step in chain["steps"]:
+            executions = filter_started(execution for run in step["runs"] for execution in run["executions"])
+            printers[step["job_name"]].show(executions)
+        if chain["ended"] or not arguments.follow:
+            break
+    for printer in printers.values():
+        printer.show([])  # prints last lines that lack a line break
 
 
 def _fetch_newest_group(context: CommandContext, job: str, *, wait: bool) -> int:

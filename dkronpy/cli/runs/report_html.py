@@ -6,11 +6,11 @@ from html import escape
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from dkronpy.cli.jobs.details import describe_idle_state, describe_script
 from dkronpy.cli.runs.executions import describe_cause, format_past_time, name_trigger
 from dkronpy.cli.runs.logs import ENDED_STATES
 from dkronpy.cli.runs.stats import compute_stats, measure_seconds
 from dkronpy.client import Day, Execution, Job
+from dkronpy.console.job_words import describe_idle_state, describe_script
 from dkronpy.console.output import format_cell
 from dkronpy.console.terminal import format_seconds, format_time
 from dkronpy.core.model import job as model

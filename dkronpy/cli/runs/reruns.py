@@ -1,9 +1,11 @@
 """Implements `dkron job rerun`, which runs a job again for the scheduled time of an earlier run."""
 
 from argparse import Namespace
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.runs.triggers import add_start_options, await_run, request_once
+from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
 from dkronpy.console.files import refuse_unread_files
 from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable
@@ -11,11 +13,13 @@ from dkronpy.console.terminal import format_time
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
-    from dkronpy.client import Rerun
+    from dkronpy.client import Job, Rerun
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command("rerun", rerun_job, "repeat an earlier run with the same scheduled time")
+    command = group.add_command(
+        "rerun", or_chain(rerun_job, _rerun_chain), "repeat an earlier run with the same scheduled time"
+    )
     command.details = (
         "The job runs as it is defined now, with the scheduled time, parameters and environment of that run, on the "
         "nodes where it failed. Dependent jobs then run with the same scheduled time."
@@ -37,6 +41,15 @@ def add_commands_to(group: CommandParser) -> None:
     add_pairs(command, "--param", "override a parameter of the job", "NAME=VALUE")
     add_flag(command, "--dry-run", "only say for which time and on which nodes it would run")
     add_start_options(command)
+
+
+def _rerun_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> int:
+    """Repeat a whole run of the chain, or go on from the first step whose newest run has failed."""
+    if arguments.id is None:
+        failing = (job["name"] for job in steps if job["status"] in ("failed", "partially_failed"))
+        arguments.name = next(failing, arguments.name)
+    arguments.chain = arguments.chain or arguments.follow or arguments.wait
+    return rerun_job(context, arguments)
 
 
 def rerun_job(context: CommandContext, arguments: Namespace) -> int:

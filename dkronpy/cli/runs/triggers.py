@@ -3,7 +3,7 @@ schedule. The resulting run is identified by its `group` number."""
 
 import os
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -11,6 +11,7 @@ from dkronpy.cli.runs.chains import await_chain
 from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
 from dkronpy.client import NotFound, Unavailable, Unreachable
+from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
 from dkronpy.console.files import refuse_unread_files
 from dkronpy.console.output import Column, Listing, format_pairs
@@ -18,7 +19,7 @@ from dkronpy.console.parser import CommandParser, add_flag, add_pairs, parse_cou
 from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
-    from dkronpy.client import Execution
+    from dkronpy.client import Execution, Job
 
 
 # ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
@@ -76,11 +77,13 @@ def _describe_failure(execution: Execution) -> str:
 
 
 def add_commands_to(group: CommandParser) -> None:
-    run = group.add_command("run", run_job, "run a job now")
+    run = group.add_command("run", or_chain(run_job, _run_chain), "run a job now")
     run.details = "The server stores the request, so it survives a change of leader."
     run.examples = ["dkron job run backup --follow", "dkron job run report --env DAY=2026-11-20 --env DRY=1"]
     _add_run_arguments(run)
-    trigger = group.add_command("trigger", run_job, "run a job now or at a later time, with a description")
+    trigger = group.add_command(
+        "trigger", or_chain(run_job, _run_chain), "run a job now or at a later time, with a description"
+    )
     trigger.details = (
         "A run at a later time is treated like a scheduled run: a pause, a calendar or a disabled job prevents it, "
         "and catch-up decides how late it can start. A run without --at starts regardless."
@@ -173,6 +176,14 @@ def run_job(context: CommandContext, arguments: Namespace) -> int:
     state = "was already requested" if context.client.replayed else f"will run{then}"
     context.output.print_result(triggered, f"Job {arguments.name} {state} as group {group}.")
     return ExitCode.OK
+
+
+def _run_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> int:
+    if arguments.env and len(steps) > 1:
+        fix = f"declare it in parameters and use --param, or run {arguments.name} if only that step needs it"
+        raise UsageError(f"--env would only reach the first step of {steps[0]['chain']}: {fix}")
+    arguments.chain = arguments.chain or arguments.follow or arguments.wait
+    return run_job(context, arguments)
 
 
 def request_once[T](arguments: Namespace, send: Callable[[str], T]) -> T:

@@ -14,8 +14,8 @@ from dkronpy.core.model.runs import files
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
 from dkronpy.core.model.runs.files import MAX_OPEN_REQUESTS, FilesError
 from dkronpy.core.options.shell import read_files_limit
+from dkronpy.core.planner.chains.sharing import without_private_data
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.chain_variables import without_private_data
 from dkronpy.core.values.units import format_size
 from dkronpy.storage.history.archives import read_archive
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError, HistoryRejectedError

@@ -18,7 +18,13 @@ from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch, DispatchRejected, ExecutionEnded
 from dkronpy.core.model.runs.common_cause import find_common_cause
 from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
-from dkronpy.core.model.runs.files import FilesError
+from dkronpy.core.model.runs.files import (
+    NO_FILES_PATH,
+    PARENT_FILES_VARIABLE,
+    FilesConflictError,
+    FilesError,
+    needs_parent_files,
+)
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
@@ -92,9 +98,12 @@ class DispatchQueue:
             try:
                 await self._fetch_files(dispatch)
             except FilesError as error:
-                del self._checks[dispatch.key]
-                self._fail(dispatch.key, str(error), unable=isinstance(error.__cause__, OSError))
-                return
+                if not isinstance(error, FilesConflictError) or needs_parent_files(dispatch.config):
+                    del self._checks[dispatch.key]
+                    self._fail(dispatch.key, str(error), unable=isinstance(error.__cause__, OSError))
+                    return
+                env = dispatch.chain_env | {PARENT_FILES_VARIABLE: NO_FILES_PATH}
+                dispatch = msgspec.structs.replace(dispatch, parent_files=(), chain_env=env)
         del self._checks[dispatch.key]
         self._enqueue(dispatch if reason else limit_parent_variables(dispatch, limits), reason)
 

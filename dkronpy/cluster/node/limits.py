@@ -12,11 +12,12 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.limits import AllowedCommand, NodeLimits
 from dkronpy.core.model.nodes.messages import Dispatch
+from dkronpy.core.model.runs.files import NO_FILES_PATH, PARENT_FILES_VARIABLE
+from dkronpy.core.model.runs.parent_variables import find_parent_variables
 from dkronpy.core.model.runs.variables import (
     AUTOMATIC_VARIABLES,
     TIME_VARIABLES,
     TRACE_VARIABLE,
-    find_needed_parent_variables,
 )
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.options import ExecutorConfigError
@@ -128,6 +129,8 @@ def limit_parent_variables(dispatch: Dispatch, limits: NodeLimits) -> Dispatch:
         return dispatch  # the runner says what is wrong, and starts nothing
     variables = dispatch.chain_env.items()
     harmless = TIME_VARIABLES | {TRACE_VARIABLE}
+    if dispatch.chain_env.get(PARENT_FILES_VARIABLE) == NO_FILES_PATH:
+        harmless |= {PARENT_FILES_VARIABLE}
     choices = [
         {name: value for name, value in variables if name in harmless or entry.allows_variable(name, value)}
         for entry in limits.entries_for(build_argv(config, dispatch))
@@ -138,7 +141,7 @@ def limit_parent_variables(dispatch: Dispatch, limits: NodeLimits) -> Dispatch:
 
 def _find_forbidden(entry: AllowedCommand, dispatch: Dispatch, config: ShellConfig) -> list[str]:
     """Return the variables that the entry forbids, and that the command can't do without."""
-    needed = find_needed_parent_variables(dispatch.config.values()).union(entry.variables)
+    needed = find_parent_variables(dispatch.config).needed.union(entry.variables)
     from_parents = {name: value for name, value in dispatch.chain_env.items() if name in needed}
     variables = (*from_parents.items(), *_variables(dispatch, config))
     return [name for name, value in variables if not entry.allows_variable(name, value)]

@@ -13,7 +13,7 @@ from dkronpy.cluster.node.archive_requests import ArchiveRequests, RequestBuilde
 from dkronpy.core.model.nodes.messages import ArchiveRequest, Dispatch
 from dkronpy.core.model.runs import files
 from dkronpy.core.model.runs.execution import Archive
-from dkronpy.core.model.runs.files import FileEntry, FilesError
+from dkronpy.core.model.runs.files import FileEntry, FilesConflictError, FilesError
 
 STALLED_SECONDS = 600.0
 """A download fails if nothing arrives for this long. One that is merely slow goes on."""
@@ -27,6 +27,7 @@ async def fetch_parent_files(requests: ArchiveRequests, dispatch: Dispatch, dire
 
     move = partial(requests.move, stalled_seconds=STALLED_SECONDS)
     unpacked: list[tuple[str, Archive, list[FileEntry]]] = []
+    seen: dict[str, tuple[str, str]] = {}
     for job, named in dispatch.parent_files:
         with _blaming(job, named):
             archives = await files.unbundle(partial(move, ask_for(job, named)), named)
@@ -35,11 +36,11 @@ async def fetch_parent_files(requests: ArchiveRequests, dispatch: Dispatch, dire
                 entries = await files.read_index(partial(move, ask_for(job, archive)), archive.size)
                 size = sum(entry.size for entry in entries)
                 async with aclosing(requests.stream(ask_for(job, archive), size, STALLED_SECONDS)) as parts:
-                    await _write_files(parts, [entry for entry in entries if not entry.link], directory)
+                    await _write_files(parts, [entry for entry in entries if not entry.link], directory, seen)
             unpacked.append((job, archive, entries))
     for job, archive, entries in unpacked:  # Links come last, so that nothing is written through one.
         with _blaming(job, archive):
-            _create_links([entry for entry in entries if entry.link], directory)
+            _create_links([entry for entry in entries if entry.link and _is_new(entry, seen)], directory)
     _set_modes([entry for _, _, entries in unpacked for entry in entries], directory)
 
 
@@ -49,7 +50,7 @@ def _blaming(job: str, archive: Archive) -> Generator[None]:
         yield
     except FilesError as error:
         where = f" on {archive.node}" if archive.node else ""
-        raise FilesError(f"can't get the files that {job} has left{where}: {error}") from error
+        raise type(error)(f"can't get the files that {job} has left{where}: {error}") from error
 
 
 @contextmanager
@@ -62,15 +63,24 @@ def _creating(entry: FileEntry, directory: Path) -> Generator[Path]:
         path.parent.mkdir(parents=True, exist_ok=True)
         yield path
     except FileExistsError, NotADirectoryError:
-        problem = f"another parent or node has left {entry.name!r}, too"
-        raise FilesError(f"{problem}: give the files different names") from None
+        problem = f"another parent or node has left a different {entry.name!r}"
+        raise FilesConflictError(f"{problem}: give the files different names") from None
 
 
-async def _write_files(parts: AsyncIterator[bytes], entries: Sequence[FileEntry], directory: Path) -> None:
+def _is_new(entry: FileEntry, seen: dict[str, tuple[str, str]]) -> bool:
+    """Equal files from two branches are one file."""
+    is_new = seen.get(entry.name) != (entry.sha256, entry.link)
+    seen[entry.name] = entry.sha256, entry.link
+    return is_new
+
+
+async def _write_files(
+    parts: AsyncIterator[bytes], entries: Sequence[FileEntry], directory: Path, seen: dict[str, tuple[str, str]]
+) -> None:
     part = memoryview(b"")  # One part may hold many small files.
     for entry in entries:
         digest = hashlib.sha256()
-        with _creating(entry, directory) as path, path.open("xb") as file:
+        with _creating(entry, directory) as path, path.open("xb" if _is_new(entry, seen) else "wb") as file:
             while left := entry.size - file.tell():
                 part = part or memoryview(await anext(parts))
                 digest.update(part[:left])

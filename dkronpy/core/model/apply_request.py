@@ -26,6 +26,7 @@ class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
     roles: List[Name] = ()
     secrets: List[Name] = ()
     variables: List[Text] = ()
+    chains: List[Name] = ()
     strict: bool = False
     applied_set: Name | None = None
     prune: bool = False

@@ -30,13 +30,24 @@ class ParentOutcome(StrEnum):
         return self is ParentOutcome.COMPLETION or success is (self is ParentOutcome.SUCCESS)
 
 
+class StepCondition(StrEnum):
+    """When a step of a chain runs. A step with `failure` or `always` is a *handler*."""
+
+    SUCCESS = "success"
+    """If its parents have ended as `depends_on` says."""
+    FAILURE = "failure"
+    """Once the earlier steps have ended, if any of them has failed."""
+    ALWAYS = "always"
+    """Once the earlier steps have ended, in whatever way."""
+
+
 class RequiredParents(StrEnum):
     """Whether a run needs all of the job's parents, or just one."""
 
     ALL = "all"
     """The job starts when every parent has a matching run."""
     ANY = "any"
-    """Each run of any parent starts one run."""
+    """Each run of any parent starts one run. A step of a chain runs once, when all its parents have ended."""
 
 
 class ParentMatch(StrEnum):
@@ -100,11 +111,6 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     def required_outcome(self, parent: str) -> ParentOutcome | None:
         """Return the outcome that this parent's run must have; None if the job does not depend on it."""
         return next((each.on for each in self.parents if each.job == parent), None)
-
-    def is_met_by(self, parent: str, *, success: bool) -> bool:
-        """Return whether the job depends on this parent, and on a run with this result."""
-        outcome = self.required_outcome(parent)
-        return outcome is not None and outcome.is_met(success=success)
 
 
 # ---- The graph of jobs and their parents: ancestors, loops, and an order in which parents come first.

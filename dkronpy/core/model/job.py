@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
 from dkronpy.core.model.calendar import Blackouts
-from dkronpy.core.model.dependency import Dependency, Parent
+from dkronpy.core.model.dependency import Dependency, Parent, RequiredParents, StepCondition
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.parameter import Parameter, find_parameter_problems
@@ -38,6 +38,7 @@ from dkronpy.core.values.fields import (
     Time,
     ValueMap,
     WholeSeconds,
+    check_name,
     parse_document,
 )
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, DurationNs, TimeNs
@@ -53,6 +54,11 @@ TIMING_FIELDS: Final = (
     "expires_at",
 )  # fmt: skip
 """The fields that decide when a job fires."""
+_FIELDS_WITHOUT_EFFECT: Final = (
+    "since", "same_work_since", "displayname", "notes", "owner", "owner_email", "notify", "grace", "expected",
+    "retention", "intended", "applied_set", "empty_concurrency",
+)  # fmt: skip
+"""The fields that don't change what a run does."""
 FENCE_TAG: Final = "dkron_needs_release_0_6"
 """A tag that no node has. The store has it in jobs that the last release would start without heeding a newer field.
 Each release needs a name of its own for it, because the last one removes the tag that it knows."""
@@ -190,6 +196,14 @@ def _validate_expiry(expires: TimeNs | None, info: ValidationInfo) -> TimeNs | N
     return expires
 
 
+def _check_chain_name(name: str) -> str:
+    return name and check_name(name)
+
+
+def _as_list(value: Any) -> Any:
+    return [value] if isinstance(value, (int, str)) else value
+
+
 def _allow_if_empty(value: Any) -> Any:
     return Concurrency.ALLOW if value == "" else value
 
@@ -217,6 +231,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     since: Annotated[TimeNs, READ_ONLY] = 0
     """When this revision took effect. Every edit of the job increases it, so it identifies the revision."""
     created: Annotated[TimeNs, READ_ONLY] = 0
+    same_work_since: Annotated[TimeNs, READ_ONLY] = 0
+    """The `since` of an earlier revision, if the edits after it have changed nothing that an approval is about."""
     displayname: Text = ""
     """A readable name for the dashboard."""
     timezone: Text = ""
@@ -254,8 +270,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """Runs a job without tags on every node instead of one. If you omit this field, a job that runs on every node keeps
     doing so."""
     same_node: bool = False
-    """Runs the job on the node where its parent's run was, or on all its nodes, and waits if one is away. A run that
-    you start by hand gets the node where the parent ran last. The job needs exactly one parent."""
+    """Runs the job on each node where its parent's run has ended as required, and waits for one that is away. A run
+    that you start by hand gets the node where the parent ran last. The job needs exactly one parent, or `on`."""
     metadata: ValueMap = {}
     """Your own labels, for filters and folders. The dashboard shows URLs as links."""
     retries: Annotated[int, Field(ge=0, le=MAX_RETRIES)] = 0
@@ -267,7 +283,22 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     depends_on: Dependency | None = None
     """The parents whose runs start the job, instead of `parent_job` or a schedule."""
     approval: ApprovalPolicy | None = None
-    """Makes each run wait until a person approves it, whatever has started it. An edit of the job ends such runs."""
+    """Makes each run wait until a person approves it, whatever has started it. An edit that changes what
+    would run ends such runs. If you omit this field, the stored value is kept: `null` removes it."""
+    chain: Annotated[str, AfterValidator(_check_chain_name)] = ""
+    """The chain of which the job is a step. `steps` in a file sets it. If you omit this field, the job keeps it, and
+    also `first_step` and `on`."""
+    first_step: bool = False
+    """Whether the job begins its chain. Its `concurrency` and `approval` then hold for the whole chain."""
+    on: Annotated[StepCondition, CHOICE] = StepCondition.SUCCESS
+    """When a step runs: after its parents' `success`, after the `failure` of any earlier step, or `always`."""
+    nothing_to_do: Annotated[
+        List[Annotated[int, Field(ge=1, le=255)]],
+        Field(max_length=255),
+        BeforeValidator(_as_list, json_schema_input_type=int | list[int]),
+    ] = ()
+    """The exit code, or several, with which the job says that it has found nothing to do. Such a run succeeds, but the
+    jobs that follow its success don't run."""
     processors: Annotated[dict[MapKey, ValueMap], Field(max_length=MAX_MAP_ENTRIES)] = {}
     """What happens to the output of each execution: the options of `log`, `files`, `syslog`, `fluent`, `elasticsearch`,
     `email` and `slack`."""
@@ -330,7 +361,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """Whether `concurrency` was written as "". Terraform plans a change unless it reads that back, and earlier releases
     can't read it from the store."""
     private_parents: Annotated[tuple[str, ...], READ_ONLY] = ()
-    """The parents whose output the author of this revision may not read. The job doesn't get their return data."""
+    """The parents and steps whose output the author of this revision may not read. The job gets nothing of theirs."""
     handover: Annotated[CutoverMarker | None, READ_ONLY] = None
     stored_disabled: Annotated[bool, READ_ONLY] = False
     """Only in records up to 0.4.0, which store shadows and jobs that await a cutover as if they were disabled."""
@@ -352,7 +383,22 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     def is_fenced(self) -> bool:
         """Whether the job has a field that the last release must not ignore, and so is stored with `FENCE_TAG`."""
         has_new_limits = any(parameter.has_new_limits for parameter in self.parameters)
-        return has_new_limits or needs_this_release(self.executor, self.executor_config)
+        return bool(self.chain or self.nothing_to_do or has_new_limits) or needs_this_release(
+            self.executor, self.executor_config
+        )
+
+    @property
+    def revision(self) -> TimeNs:
+        """Identifies what the job does, for approvals."""
+        return self.same_work_since or self.since
+
+    @property
+    def is_later_step(self) -> bool:
+        return bool(self.chain) and not self.first_step
+
+    @property
+    def is_handler(self) -> bool:
+        return self.on is not StepCondition.SUCCESS
 
     @property
     def awaits_cutover(self) -> bool:
@@ -407,7 +453,11 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def dependency(self) -> Dependency | None:
         """The parents and how their runs start this job; None if it has no parents."""
-        return Dependency((Parent(self.parent_job),)) if self.parent_job else self.depends_on
+        if self.parent_job:
+            return Dependency((Parent(self.parent_job),))
+        if self.is_later_step and self.depends_on is not None and self.depends_on.require is RequiredParents.ANY:
+            return replace(self.depends_on, require=RequiredParents.ALL)  # A step has one record in a chain's run.
+        return self.depends_on
 
     @property
     def parents(self) -> tuple[str, ...]:
@@ -446,6 +496,15 @@ def parse_job(data: object, extra_checks: Callable[[Job], Iterable[tuple[str, st
     return job
 
 
+def keep_revision(job: Job, old: Job | None) -> Job:
+    """Return an edited job with the `revision` of the `old` one, if the edit leaves its approvals valid."""
+    if old is None or not (job.approval or job.chain):
+        return replace(job, same_work_since=0) if job.same_work_since else job
+    unchanged = {field: getattr(old, field) for field in _FIELDS_WITHOUT_EFFECT}
+    is_same = replace(job, **unchanged, chain=job.chain and old.chain) == old
+    return replace(job, same_work_since=old.revision if is_same else 0)
+
+
 def tried_definition(state: JobState) -> Job | None:
     """Return the unsaved definition that a trial runs, or None if this is the state of a job."""
     return msgspec.json.decode(state.trial, type=Job) if state.trial else None
@@ -454,15 +513,22 @@ def tried_definition(state: JobState) -> Job | None:
 def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str, str]]:
     """Yield (field, message) for each field that conflicts with another."""
     if job.is_external:
-        for field in ("parent_job" if job.parent_job else "depends_on", "retries", "concurrency_groups", "approval"):
+        parents = "parent_job" if job.parent_job else "depends_on"
+        for field in (parents, "retries", "concurrency_groups", "approval", "nothing_to_do"):
             if getattr(job, field):
                 yield field, "can't be used with the executor external: dkronpy doesn't start the job"
     elif not (schedule_optional or job.schedule or job.schedules or job.parents):
         yield "schedule", "is missing: write one such as @every 10s or 0 30 2 * * *, or name a parent_job"
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
-    if job.same_node and len(job.parents) != 1:
+    if job.same_node and len(job.parents) != 1 and not job.is_handler:
         yield "same_node", "needs exactly one parent: name it in depends_on, or choose the node with tags"
+    if job.is_handler and not (job.is_later_step and job.parents):
+        yield "on", f"{job.on} is for a step after others: make it one of steps, or write it in depends_on"
+    if job.first_step and not job.chain:
+        yield "first_step", "needs a chain: name it in chain"
+    if job.chain and job.is_external:
+        yield "executor", "a step can't be external: make it a job of its own, and name it in the chain's depends_on"
     if job.same_node and job.retry.on is RetryTarget.ANY:
         yield "retry.on", "can't be any with same_node: remove one of them"
     runs_untriggered = not job.runs_only_on_request

@@ -8,7 +8,7 @@ import msgspec
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
-from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, TIME_VARIABLES
+from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, FAILED_STEP_VARIABLE, TIME_VARIABLES
 from dkronpy.core.options import executors
 from dkronpy.core.options.hosted_values import fill_option, is_read_by_shell
 from dkronpy.core.options.http import HttpConfig, fill_request
@@ -33,6 +33,7 @@ def is_run_variable(job: Job, name: str) -> bool:
         or name in TIME_VARIABLES
         or any(parameter.name == name for parameter in job.parameters)
         or any(name in entry.env for entry in job.schedules)
+        or (job.is_later_step and name == FAILED_STEP_VARIABLE)
         or (bool(job.parents) and name.startswith("PARENT_") and name != PARENT_FILES_VARIABLE)
     )
 
@@ -79,11 +80,17 @@ def find_variable_errors(job: Job, cluster: Container[str]) -> Iterator[FieldPro
         field, shown = f"executor_config.{option}", placeholder("var", name[:80])
         if name in secret_defaults:
             yield field, f"{shown} would be the name of a secret, not its value: write that secret's placeholder here"
-        elif not (name in cluster or is_run_variable(job, name)):
-            fix = "declare it in parameters, or add it to the cluster's env with dkron settings"
-            yield field, f"{shown} is no variable of this job: correct it, {fix}"
+    if not job.is_later_step:  # It also gets the variables of its first step's schedules: see `graph_checks.py`.
+        yield from find_unknown_variables(job, cluster)
     if job.executor != "shell" and any(map(find_variable_names, job.executor_config.values())):
         yield from _find_misplaced_inputs(job)
+
+
+def find_unknown_variables(job: Job, cluster: Container[str], of_chain: Container[str] = ()) -> Iterator[FieldProblem]:
+    for option, name in _list_uses(job):
+        if not (name in cluster or name in of_chain or is_run_variable(job, name)):
+            fix = "correct it, declare it in parameters, or add it to the cluster's env with dkron settings"
+            yield f"executor_config.{option}", f"{placeholder('var', name[:80])} is no variable of this job: {fix}"
 
 
 def _find_nested(field: str, *texts: str) -> Iterator[FieldProblem]:

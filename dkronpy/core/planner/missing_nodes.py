@@ -71,17 +71,21 @@ class Blocker:
 
 def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
     """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size.
-    A run with `required_nodes` needs all of them."""
+    A rerun needs all of its `required_nodes`. A run with `same_node` starts on those that are there."""
     try:
         matches = scheduler.nodes.candidates.for_job(job)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
-    if run is not None and (nodes := list(required_nodes(scheduler, job, run))):
-        if unfit := sorted(set(nodes).difference(matches.alive, dict(matches.absent))):
+    if run is not None and (wanted := required_nodes(scheduler, job, run)):
+        unfit: list[str] = sorted(set(wanted).difference(matches.alive, dict(matches.absent)))
+        away = [node for node in wanted if node not in matches.in_session and node not in unfit]
+        needs_all = run.origin is not None and bool(run.origin.nodes)
+        if len(unfit) == len(wanted) or (unfit and needs_all):
             detail = f"{join_names_with_verb(unfit, 'has', 'have')} left, or can no longer run the job"
             return [], Blocker(Reason.NO_TARGET, detail)
-        if away := [node for node in nodes if node not in matches.in_session]:
+        nodes = [node for node in wanted if node in matches.in_session]
+        if away and (needs_all or not nodes):
             return [], Blocker(Reason.NO_TARGET, absent_nodes=away)
     elif matches.has_choice:
         nodes = matches.pick(
@@ -106,6 +110,8 @@ def required_nodes(scheduler: SchedulerState, job: Job, run: Execution) -> Seque
     if named or not job.same_node:
         return named
     nodes = [node for parent in (run.origin.parents if run.origin else ()) for node in parent.nodes]
+    if job.is_handler and run.shared is not None:
+        nodes = [*run.shared.nodes]
     if not nodes and (last := last_finished_execution(scheduler.state(job.parents[0]))):
         return [parse_execution_id(last.id)[2]]
     return nodes
@@ -120,8 +126,9 @@ def _max_nodes(job: Job, run: Execution | None, nodes: Sequence[str]) -> int:
 
 def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picked: Sequence[str]) -> list[str]:
     """Return the absent nodes that a run needs in addition to those that `find_nodes` has picked."""
-    awaited = scheduler.nodes.candidates.for_job(job).awaited
-    if not awaited or required_nodes(scheduler, job, run):
+    if required := required_nodes(scheduler, job, run):
+        return sorted(set(required).difference(picked))
+    if not (awaited := scheduler.nodes.candidates.for_job(job).awaited):
         return []
     count = node_count(job) or MAX_EXECUTIONS_PER_RUN
     if len(picked) >= count:

@@ -187,7 +187,11 @@ class Run:
 
     def node_results(self) -> list[NodeResult]:
         """Return the result on each node, sorted by node. For a rerun, that includes the nodes that it left out."""
-        own = [NodeResult(e.node, e.success, e.return_data, e.archive) for e in self.last_attempts() if e.node]
+        own = [
+            NodeResult(e.node, e.success, e.return_data, e.archive, e.reason == Reason.NOTHING_TO_DO)
+            for e in self.last_attempts()
+            if e.node
+        ]
         return sorted((*own, *(() if self.origin is None else self.origin.kept)), key=lambda result: result.node)
 
     def was_retried(self, execution: Execution) -> bool:

@@ -264,8 +264,15 @@ class SchedulerState(JobDefinitions):
     def add_run(self, run: Run) -> None:
         job = self.known_job(run.job)
         self.runs.add_run(run, run.job if job is None else destination_of(job), len(self.dependents.get(run.job, ())))
+        self.check_chain_again(job)
         if run.external:
             self.reports.check_later(run.job, run.run_id, run.first.reported, self.now)
+
+    def check_chain_again(self, job: Job | None) -> None:
+        """Check the runs that wait for the job's chain, or for its approval, because the job or its run has changed."""
+        if job is not None and job.chain:
+            for name in self.chains.steps_of(job):
+                self.queue.check_again(name)
 
     def add_ended_run(self, run: Run) -> None:
         """Note that the run's dependent jobs have to be triggered."""

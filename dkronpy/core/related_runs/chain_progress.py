@@ -1,7 +1,7 @@
 """Works out how far one run of a chain has come. A chain is a job and the jobs that run after it, which are its steps.
 
-Nothing is stored about a chain as a whole. Each run names the parents' runs that started it, and the state of a step
-without a run follows from those of its parents."""
+Each run names the parents' runs that started it. The steps of a stored chain all get a record. The state of any other
+step without a run follows from those of its parents."""
 
 from collections.abc import Collection, Iterable, Sequence
 from enum import StrEnum
@@ -11,7 +11,8 @@ import msgspec
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ParentRun, Reason, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ParentRun, ParentStatus, Reason, TriggerOrigin
+from dkronpy.core.planner.chains.conditions import meets, parent_status
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -87,13 +88,24 @@ class StepRun(msgspec.Struct, frozen=True):
             return StepState.RUNNING if run.placeholder is None else StepState.WAITING
         if run.succeeded:
             return StepState.SUCCESS
+        if run.first.reason in (Reason.BLOCKED, Reason.NOT_NEEDED):
+            return StepState(run.first.reason)
         return StepState.FAILED if run.may_have_run or run.first.counts_as_missed else StepState.SKIPPED
 
     def meets(self, outcome: ParentOutcome) -> bool:
         """Return whether the run has ended in the way that a dependent job requires."""
-        state = self.state
-        ran = any(execution.state.may_have_run for execution in self.executions)
-        return ran and state not in _ACTIVE and outcome.is_met(success=state is StepState.SUCCESS)
+        return self.status is not None and meets(outcome, self.status)
+
+    @property
+    def status(self) -> ParentStatus | None:
+        """How the run has ended, if it has."""
+        run = Run(self.executions) if self.executions else None
+        return parent_status(run) if run is not None and run.is_complete else None
+
+    @property
+    def hands_on(self) -> bool:
+        """Whether the run has ended, and triggers the next steps of a stored chain."""
+        return self.status is not None and any(each.state.may_have_run or each.follows_step for each in self.executions)
 
 
 class ChainStep(msgspec.Struct, frozen=True):
@@ -167,14 +179,31 @@ class ChainProgress:
         causes: Iterable[str] = ()
         if runs:
             state = min((run.state for run in runs), key=list(StepState).index)
+            if state is StepState.BLOCKED and dependency is not None and not self.steps.keys().isdisjoint(job.parents):
+                causes = self._check_parents(dependency)[1]
         elif dependency is None or self.steps.keys().isdisjoint(dependency.names):
             state = StepState.NOT_NEEDED
         else:
-            state, causes = self._check_parents(dependency)
-            if state is StepState.SUCCESS:
-                state, causes = (StepState.WAITING, ()) if is_due else self._explain_absence(job, dependency, waiting)
+            state, causes = self._foresee(job, dependency, waiting, is_due=is_due)
         earlier = tuple(run for run in own if not self._counts[run.key])
         self.steps[job.name] = ChainStep(job.name, parents, state, tuple(sorted({*causes})), runs, earlier, is_due)
+
+    def _foresee(
+        self, job: Job, dependency: Dependency, waiting: Sequence[ParentRun], *, is_due: bool
+    ) -> tuple[StepState, Iterable[str]]:
+        """Return the state of a step that has no run, and its causes."""
+        parents = [self.steps[name] for name in dependency.names if name in self.steps]
+        if job.is_later_step and (unfinished := [step.job for step in parents if step.state in _OPEN]):
+            return StepState.WAITING, unfinished
+        is_coming = job.is_later_step and all(any(run.hands_on for run in step.runs) for step in parents)
+        foreseen = self._check_parents(dependency)
+        if is_due and (job.is_later_step or foreseen[0] is StepState.SUCCESS):
+            return StepState.WAITING, ()
+        if not is_coming and foreseen[0] is not StepState.SUCCESS:
+            return foreseen
+        absence = self._explain_absence(job, dependency, waiting)
+        # A run from before the job became a step has left no record of a blocked step.
+        return foreseen if absence[0] is StepState.UNKNOWN and foreseen[0] is not StepState.SUCCESS else absence
 
     def _is_ahead_of_parent(self, run: StepRun) -> bool:
         """Return whether a parent's run had not ended when it was read. The steps are read one after another, and a
@@ -217,6 +246,8 @@ class ChainProgress:
             return StepState.SUCCESS, ()
         if step.state in (StepState.UNKNOWN, StepState.ADDED_LATER, StepState.NOT_NEEDED):
             return step.state, ()
+        if step.runs and all(run.status is ParentStatus.NOTHING_TO_DO for run in step.runs):
+            return StepState.NOT_NEEDED, ()
         if parent.on is ParentOutcome.FAILURE and step.state is not StepState.FAILED:
             return StepState.NOT_NEEDED, ()
         return StepState.BLOCKED, step.causes if step.state is StepState.BLOCKED else [step.job]

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, NodeResult, Reason, TriggerOrigin
@@ -14,6 +15,7 @@ from dkronpy.core.planner.chains.kinship import is_same_cycle
 from dkronpy.core.planner.chains.parent_runs import (
     MAX_RUN_BYTES_WITH_DATA,
     as_parent_run,
+    as_parent_step,
     fit_into_record,
     with_side_runs,
 )
@@ -154,7 +156,14 @@ _MAX_SIDE_RUNS_BYTES: Final = 36_000
 
 
 def build_rerun(
-    run: Run, nodes: Collection[str], side_runs: Iterable[Run], job_of: JobLookup, *, now: TimeNs, by: str
+    run: Run,
+    nodes: Collection[str],
+    side_runs: Iterable[Run],
+    job_of: JobLookup,
+    chains: ChainIndex,
+    *,
+    now: TimeNs,
+    by: str,
 ) -> TriggerRecord:
     """Return the trigger that repeats a run on these nodes. Without nodes, the job's tags pick them anew.
 
@@ -165,7 +174,8 @@ def build_rerun(
     if not env and not run.may_have_run and first.trigger in FIRE_TRIGGERS and (job := job_of(run.job)) is not None:
         env = schedule_env(job, first.fire)  # The record of a skipped fire has no variables.
     own = as_parent_run(run, None)
-    ran = (as_parent_run(each, job_of(each.job)) for each in side_runs if each.is_complete and each.may_have_run)
+    ended = (each for each in side_runs if each.is_complete and (each.may_have_run or each.first.follows_step))
+    ran = (as_parent_step(each, job_of(each.job), chains) for each in ended)
     fitting = sorted((each for each in ran if is_same_cycle(each, own) is not False), key=lambda each: each.run_id)
     newest = {each.job: with_side_runs(each, ()) for each in fitting}
     sides = fit_into_record([*newest.values()], _MAX_SIDE_RUNS_BYTES)

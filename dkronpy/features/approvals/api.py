@@ -1,6 +1,7 @@
 """The routes that list the runs which wait for approval, and approve or reject one."""
 
 import asyncio
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Annotated, Final
 
@@ -16,7 +17,8 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunId, Timestamp
 from dkronpy.api.runs.routes import RunInPath, parse_run_id
 from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS
-from dkronpy.core.model.auth.roles import Access, Permission
+from dkronpy.core.model.auth.chain_rights import may_approve
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ParentRun, Trigger, TriggerOrigin
@@ -52,13 +54,21 @@ class ApprovalParentSchema(msgspec.Struct, frozen=True):
     """The data of each node that has returned any. Null if you may not see the parent's output."""
 
 
+class ApprovalStepSchema(msgspec.Struct, frozen=True):
+    """What an earlier step of the chain has returned."""
+
+    job: str
+    return_data: dict[str, msgspec.Raw] | None
+    """The data of each node that has returned any. Null if you may not see the step's output."""
+
+
 class ApprovalSchema(msgspec.Struct, frozen=True):
     """A run that waits for approval, and what it would run with."""
 
     job_name: str
     run_id: RunId
     role: str
-    """Its holders may answer, and so may administrators."""
+    """Its holders may answer, and so may administrators. If a step and its chain name two, they are joined by `and`."""
     may_answer: bool
     """Whether you may."""
     scheduled_time: Timestamp
@@ -70,6 +80,8 @@ class ApprovalSchema(msgspec.Struct, frozen=True):
     env: dict[str, str]
     """Its parameters, and the variables of its trigger or schedule."""
     parents: list[ApprovalParentSchema]
+    earlier_steps: list[ApprovalStepSchema]
+    """What the steps of its chain before the parents have returned."""
 
 
 @dataclass(eq=False, repr=False)
@@ -125,7 +137,8 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
             if not body.may_answer:
                 problem = f"you need the role {body.role!r} for job {name!r}: GET /v1/whoami lists your roles"
                 raise HttpError(403, problem, headers=FORBIDDEN_HEADERS)
-            answer = ApprovalAnswer(approves, job.since, self._now(), author_of(request), comment)
+            assert run.approval is not None, "the run waits for one"
+            answer = ApprovalAnswer(approves, run.approval.revision, self._now(), author_of(request), comment)
             if await self._writer.put(mirror.jobs[name], run_id, mirror.run_records[name, run_id], answer):
                 break
         try:
@@ -151,20 +164,27 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
     def _job_if_open(self, run: Execution) -> Job | None:
         """Return the run's job if the run can be answered. The leader may have yet to end a run that can't."""
         job = self._mirror.definitions.get(run.job)
-        if job is None or run.approval is None or not run.awaits_approval or run.approval.revision != job.since:
+        if job is None or run.approval is None or not run.awaits_approval:
+            return None
+        if (needed := self._mirror.chains.find_approval(job, run)) is None or needed.revision != run.approval.revision:
             return None
         is_answered = self._mirror.get(ANSWERS, (run.job, run.run_id)) is not None
         return None if is_answered or run.not_before <= self._now() else job
 
     def _describe(self, request: Request, job: Job, run: Execution) -> ApprovalSchema:
-        assert job.approval is not None, "the run waits for this revision"
+        needed = self._mirror.chains.find_approval(job, run)
+        roles = (
+            () if needed is None else needed.roles
+        )  # A long list is sent in parts, and the job may change meanwhile.
         origin = run.origin or TriggerOrigin()
-        hidden = self._visibility_of(request).with_hidden_output(parent.job for parent in origin.parents)
+        visibility = self._visibility_of(request)
+        earlier: Mapping[str, Mapping[str, str]] = {} if run.shared is None else run.shared.data
+        hidden = visibility.with_hidden_output((*earlier, *(parent.job for parent in origin.parents)))
         return ApprovalSchema(
             job_name=job.name,
             run_id=str(run.run_id),
-            role=job.approval.role,
-            may_answer=_may_answer(caller(request).access, job, job.approval.role),
+            role=" and ".join(roles),
+            may_answer=bool(roles) and all(may_approve(caller(request).access, job, role) for role in roles),
             scheduled_time=format_rfc3339(run.scheduled_time),
             expires_at=format_rfc3339(run.not_before),
             trigger=run.trigger,
@@ -172,16 +192,19 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
             trigger_description=origin.description,
             env=run.env,
             parents=[_describe_parent(parent, is_hidden=parent.job in hidden) for parent in origin.parents],
+            earlier_steps=[
+                ApprovalStepSchema(name, None if name in hidden else _as_json(data))
+                for name, data in earlier.items()
+                if visibility.sees(name)
+            ],
         )
 
 
-def _may_answer(access: Access, job: Job, role: str) -> bool:
-    has_role = any(each.name == role and each.covers(job.name, job) for each in access.roles)
-    return has_role or access.allows(Permission.ADMIN)
+def _as_json(data: Mapping[str, str]) -> dict[str, msgspec.Raw]:
+    return {node: msgspec.Raw(text) for node, text in data.items()}
 
 
 def _describe_parent(run: ParentRun, *, is_hidden: bool) -> ApprovalParentSchema:
     if is_hidden:
         return ApprovalParentSchema(run.job, str(run.run_id), run.status, None, None)
-    data = {node: msgspec.Raw(text) for node, text in run.return_data.items()}
-    return ApprovalParentSchema(run.job, str(run.run_id), run.status, run.parameters, data)
+    return ApprovalParentSchema(run.job, str(run.run_id), run.status, run.parameters, _as_json(run.return_data))

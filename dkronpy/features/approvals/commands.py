@@ -2,20 +2,26 @@
 
 import json
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
+from dkronpy.console.chain_names import fetch_steps, or_chain
 from dkronpy.console.context import CommandContext
 from dkronpy.console.output import Column, Detail, Listing, format_pairs
 from dkronpy.console.parser import CommandParser
 from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
-    from dkronpy.client import Approval
+    from dkronpy.client import Approval, Job
 
 
 def add_commands_to(group: CommandParser) -> None:
-    listing = group.add_command("approvals", show_approvals, "list the runs that wait for approval, or show one")
+    listing = group.add_command(
+        "approvals",
+        or_chain(show_approvals, partial(_with_waiting_step, show_approvals)),
+        "list the runs that wait for approval, or show one",
+    )
     listing.examples = ["dkron job approvals", "dkron job approvals payout 1795246200000000000"]
     listing.add_argument("name", metavar="JOB", nargs="?", default="")
     listing.add_argument("id", metavar="RUN", nargs="?", help="show this run's parameters and its parents' data")
@@ -23,11 +29,24 @@ def add_commands_to(group: CommandParser) -> None:
         ("approve", approve_run, "let a run start that waits for approval"),
         ("reject", reject_run, "skip a run that waits for approval"),
     ):
-        command = group.add_command(name, run, summary)
+        command = group.add_command(name, or_chain(run, partial(_with_waiting_step, run)), summary)
         command.examples = [f"dkron job {name} payout 1795246200000000000 --comment 'compared with the ledger'"]
         command.add_argument("name", metavar="JOB")
         command.add_argument("id", metavar="RUN", help="the id that `dkron job approvals` shows")
         command.add_argument("--comment", metavar="TEXT", default="", help="why, for the run and the audit log")
+
+
+def _with_waiting_step(
+    command: Callable[[CommandContext, Namespace], None],
+    context: CommandContext,
+    arguments: Namespace,
+    steps: Sequence[Job],
+) -> None:
+    """Carry out a command for that step of a chain which has the run."""
+    names = {job["name"] for job in steps}
+    waiting = (run["job_name"] for run in context.client.approvals() if run["run_id"] == arguments.id)
+    arguments.name = next((name for name in waiting if name in names), arguments.name)
+    command(context, arguments)
 
 
 def show_approvals(context: CommandContext, arguments: Namespace) -> None:
@@ -44,7 +63,10 @@ def show_approvals(context: CommandContext, arguments: Namespace) -> None:
         Column("PARAMETERS", lambda row: format_pairs(row["env"]), drop_rank=3),
         keys="job_name run_id scheduled_time role expires_at env",
     )
-    context.output.print_rows(context.client.approvals(arguments.name), listing, "No run waits for approval.")
+    rows = context.client.approvals(arguments.name)
+    if not rows and (steps := {job["name"] for job in fetch_steps(context.client, arguments.name)}):
+        rows = [row for row in context.client.approvals() if row["job_name"] in steps]
+    context.output.print_rows(rows, listing, "No run waits for approval.")
 
 
 def _describe(approval: Approval) -> Iterator[Detail]:
@@ -56,15 +78,19 @@ def _describe(approval: Approval) -> Iterator[Detail]:
     yield Detail("Role", approval["role"])
     yield Detail("Expires", format_time(approval["expires_at"]))
     yield Detail("Parameters", format_pairs(approval["env"]))
+    for step in approval.get("earlier_steps", ()):
+        yield Detail("Earlier step", "\n".join((step["job"], *_describe_data(step["return_data"]))))
     for parent in approval["parents"]:
         lines = [f"{parent['job']}, run {parent['run_id']}: {parent['status']}", format_pairs(parent["parameters"])]
-        if (returned := parent["return_data"]) is None:
-            lines.append("your roles don't show its data")
-        else:
-            lines += (f"{node} returned {json.dumps(data, ensure_ascii=False)}" for node, data in returned.items())
-        yield Detail("Parent", "\n".join(filter(None, lines)))
+        yield Detail("Parent", "\n".join(filter(None, (*lines, *_describe_data(parent["return_data"])))))
     if approval["parents"]:
         yield Detail("Its files", f"dkron execution files {approval['job_name']} {approval['run_id']}-0 --parents")
+
+
+def _describe_data(returned: Mapping[str, object] | None) -> list[str]:
+    if returned is None:
+        return ["your roles don't show its data"]
+    return [f"{node} returned {json.dumps(data, ensure_ascii=False)}" for node, data in returned.items()]
 
 
 def approve_run(context: CommandContext, arguments: Namespace) -> None:

@@ -3,11 +3,10 @@
 import json
 import os
 import re
-from collections.abc import Iterator, Sequence, Set
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
-from dkronpy.client import Job, NotFound
+from dkronpy.client import Job
 from dkronpy.console.context import CommandContext, UsageError, as_usage_error
 from dkronpy.console.scripts import embed_script, find_local_file
 from dkronpy.console.terminal import ProgressLine
@@ -242,8 +241,9 @@ def note_manual_jobs(context: CommandContext, jobs: Sequence[FileObject]) -> Non
 
 
 def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> list[str]:
-    """Return the enabled jobs that are in no file, but are named like one of these chains, or like its steps and tied
-    to one. Jobs that the files name as parents are meant to run."""
+    """Return the enabled jobs that are in no file, but are named like the steps of one of these chains and tied
+    to one. The server only removes those that it knows as steps, which the jobs of earlier releases are not. Jobs that
+    the files name as parents are meant to run."""
     from dkronpy.client.short_form import has_parent
 
     chains = {job.value["name"]: job.written.chain for job in jobs if job.written and job.written.chain}
@@ -251,7 +251,7 @@ def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> li
         return []
     known = {str(job.value.get(field)) for job in jobs for field in ("name", "renamed_from")}
     graph = {job["name"]: job for job in context.client.graph() if not job["disabled"]}
-    former = [*_find_split_jobs(context, jobs, known)]
+    former: list[str] = []
     queue = [*chains.items()]
     for name, chain in queue:
         tied = [*graph[name]["children"], *(each["job"] for each in graph[name]["parents"])] if name in graph else []
@@ -261,17 +261,6 @@ def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> li
                 former.append(other)
                 queue.append((other, chain))
     return [name for name in former if not any(has_parent(job.value, name) for job in jobs)]
-
-
-def _find_split_jobs(context: CommandContext, jobs: Sequence[FileObject], known: Set[str]) -> Iterator[str]:
-    """Yield the jobs that run by themselves under a chain's name or former name."""
-    chains = [job.written.parts[1].fields for job in jobs if job.written and job.written.chain]
-    names = {str(chain[field]) for chain in chains for field in ("name", "renamed_from") if chain.get(field)}
-    for name in sorted(names - known):
-        with suppress(NotFound):
-            old = context.client.job(name)
-            if not old["disabled"] and (old["next"] or old["parent_job"] or old["depends_on"]):
-                yield name
 
 
 def locate_warnings(plans: Sequence[PlannedChange]) -> list[str]:

@@ -8,6 +8,7 @@ import msgspec
 
 from dkronpy.core.model.auth.credentials import Link, LinkSecret
 from dkronpy.core.model.auth.indexes import JobIndex
+from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.deleted_job import DeletedJob, trash_name
 from dkronpy.core.model.job import Edit, Job
@@ -114,6 +115,7 @@ class MirrorTables:
         """The triggers that are not for a later time, which include those of chains and reruns."""
         self.dependents: dict[str, set[str]] = {}
         """The names of each job's dependent jobs."""
+        self.chains = ChainIndex()
         self.hash_ids: dict[str, set[str]] = {}
         """The names of the jobs that have each `hash_id`."""
         self.processors: dict[str, set[str]] = {}
@@ -359,6 +361,7 @@ class MirrorTables:
             self.shadows ^= {name}
         if old.parent_job != new.parent_job or old.depends_on != new.depends_on:
             _update_index(self.dependents, name, {*old.parents}, {*new.parents})
+        self.chains.note_edit(old, new)
         if old.hash_id != new.hash_id:
             _update_index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
         if old.processors or new.processors:

@@ -7,7 +7,7 @@ from dkronpy.core.model.job import Concurrency
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
-from dkronpy.core.model.runs.variables import find_needed_parent_variables
+from dkronpy.core.model.runs.parent_variables import find_parent_variables
 from dkronpy.runner.directories import read_result_file
 from tests.simulation.chains.test_cases import Chain
 from tests.simulation.core.test_dependents import after
@@ -98,4 +98,4 @@ def test_a_step_is_not_started_without_the_private_data_that_it_names() -> None:
     ],
 )
 def test_which_variables_a_job_needs(text, needed) -> None:
-    assert find_needed_parent_variables([text]) == needed
+    assert find_parent_variables({"command": text}).needed == needed

@@ -59,7 +59,8 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
         *("dkronpy.cli", "dkronpy.client", "dkronpy.console", "dkronpy.core", "dkronpy.core.values", "dkronpy.util"),
         *(f"dkronpy.cli.{name}" for name in ("main", "commands", "tools", "jobs")),
         *(f"dkronpy.console.{name}" for name in ("parser", "context", "output", "terminal", "streams")),
-        *(f"dkronpy.cli.jobs.{name}" for name in ("commands", "details", "schedules")),
+        *(f"dkronpy.console.{name}" for name in ("chain_names", "job_words")),
+        *(f"dkronpy.cli.jobs.{name}" for name in ("chains", "commands", "details", "schedules")),
         *(f"dkronpy.client.{name}" for name in ("api", "encoding", "transport", "values")),
         *("dkronpy.core.values.units", "dkronpy.util.net", "dkronpy.util.net.hosts", "dkronpy.util.plain_text"),
     }

@@ -4,11 +4,13 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
-from dkronpy.api.base.known_names import ANY_NAMES
+from dkronpy.api.base.known_names import ANY_NAMES, MatchingNames
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.file_checks import check_job, find_former_names, strict_message
 from dkronpy.api.jobs.validation import order_in_batches, validate_job
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
+from dkronpy.core.model.chain_index import ChainIndex
+from dkronpy.core.model.graph_checks import JobGraph, find_graph_errors
 from dkronpy.core.model.job import Job
 from dkronpy.core.options.executors import find_executor
 from dkronpy.core.options.hidden_options import find_marker_fields
@@ -97,6 +99,12 @@ def _check_jobs(documents: Sequence[dict[str, Any]], *, strict: bool) -> tuple[P
         order_in_batches(jobs, None, paths.__getitem__)
     except SpecError as error:
         errors += error.errors
+    # A step by itself may belong to a chain that only the server has.
+    chains = {job.chain for job in jobs.values() if job.first_step}
+    whole = {name: job for name, job in jobs.items() if not job.chain or job.chain in chains}
+    graph = JobGraph({}, {}, ChainIndex(), MatchingNames(lambda name: not name.startswith("PARENT_")))
+    for name, field, message in () if errors else find_graph_errors(graph, whole):
+        errors.append((f"{paths[name]}.{field}", message))
     return errors, warnings
 
 

@@ -38,10 +38,10 @@ settings. The path in `script_file` is relative to the job's file.
 
 A job needs a `name`, and a `command`, `script` or `url`. Without a `schedule`
 or a parent, it is manual. A list of `steps` becomes a chain of jobs, and
-`defaults` apply to the list of `jobs` beside them.
+replaces the stored chain. `defaults` apply to the list of `jobs` beside them.
 
-Fields that a file leaves out get their defaults, but a shadow job stays a
-shadow. Without --prune, jobs that no file names stay as they are. If anything
+Fields that a file leaves out get their defaults, but a job keeps `shadow` and
+`approval`. Without --prune, jobs that no file names stay as they are. If anything
 is invalid, nothing is written. A job that someone else changes in the meantime
 is not overwritten.
 
@@ -119,6 +119,7 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     jobs, plans = split_documents(context, read_files(context, files, strict=arguments.strict), problems)
     if arguments.strict:
         problems += locate_warnings(plans)
+    options["chains"] = sorted({job.written.chain for job in jobs if job.written and job.written.chain})
     former_steps = find_former_steps(context, jobs)
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the

@@ -3,12 +3,15 @@
 import json
 import time
 from argparse import Namespace
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins, needs_plugins
+from dkronpy.cli.jobs.apply.steps import collapse_steps
 from dkronpy.client import Client, Refused
+from dkronpy.console.chain_names import fetch_job_or_steps, order_steps
 from dkronpy.console.context import CommandContext
 from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
 from dkronpy.core.model.job import Job
@@ -25,11 +28,18 @@ from dkronpy.core.values.passwords import contains_password, is_password
 from dkronpy.features.documents.files import get_editable_fields
 from dkronpy.features.documents.kinds import HANDLERS_BY_KIND, SETTINGS_NAME, Json, get_defaults
 
+if TYPE_CHECKING:
+    from dkronpy.client import Job as ShownJob
+
 
 def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[dict[str, Json], bool]:
     """Return the documents by the stems of their files' names, and whether none was left out for a password."""
     client = context.client
-    chosen = [*map(client.job, arguments.names)] or [job for job in client.jobs() if not job.get("pruned")]
+    named = [(name, job) for name in arguments.names for job in fetch_job_or_steps(client, name)]
+    chosen = [job for _, job in named] or [job for job in client.jobs() if not job.get("pruned")]
+    whole_chains = {job.get("chain", "") for job in chosen if not named} | {
+        name for name, job in named if name != job["name"]
+    }
     if arguments.with_related or any(map(needs_plugins, chosen)):
         load_plugins()
     jobs = {("job", job["name"]): job for job in chosen}
@@ -60,10 +70,30 @@ def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[di
         needs = sorted({*_find_needs(kind, shown)} - seen)
         seen.update(needs)
         queue += needs
+    documents = _with_steps(documents, [job for job in chosen if job.get("chain") in whole_chains - {""}])
     if missing:
         fix = "create them there first" if arguments.with_related else "--with-related adds those without secrets"
         context.warn(f"another cluster also needs {', '.join(sorted(missing))}: {fix}")
     return documents, is_complete
+
+
+def export_jobs(context: CommandContext, jobs: Sequence[ShownJob], *, mask: bool) -> dict[str, Json]:
+    """Return the documents for all steps of some chains."""
+    return _with_steps({job["name"]: _export_job(context, job, mask=mask) for job in jobs}, jobs)
+
+
+def _with_steps(documents: dict[str, Json], steps: Sequence[ShownJob]) -> dict[str, Json]:
+    """Put one document with `steps` in the place of those of each chain, unless a step is missing or was renamed."""
+    chains = defaultdict[str, list["ShownJob"]](list)
+    for job in steps:
+        chains[job["chain"]].append(job)
+    for chain, jobs in chains.items():
+        names = [job["name"] for job in order_steps(jobs)]
+        is_whole = all(name in documents and name.startswith(f"{chain}-") for name in names)
+        if is_whole and sum(job["first_step"] for job in jobs) == 1:
+            stem = f"chain.{chain}" if chain in documents else chain
+            documents[stem] = collapse_steps(chain, [documents.pop(name) for name in names])
+    return documents
 
 
 def _fetch(client: Client, kind: str, name: str) -> Mapping[str, Any] | None:

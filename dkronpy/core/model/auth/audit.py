@@ -14,6 +14,7 @@ JOB_OBJECT_KINDS: Final = frozenset({"job", "run", "backfill", "link", "ping", "
 _SERVER_SET_FIELDS: Final = frozenset(
     {
         "since",
+        "same_work_since",
         "created",
         "by",
         "removed_from",

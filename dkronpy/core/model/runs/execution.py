@@ -66,6 +66,30 @@ class NodeResult(msgspec.Struct, frozen=True, gc=False, array_like=True):
     success: bool
     return_data: str = ""
     archive: Archive | None = None
+    nothing_to_do: bool = False
+
+
+class SharedContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What the steps of a stored chain share. Jobs outside the chain get none of it."""
+
+    chain: str
+    variables: tuple[str, ...] = ()
+    """The names of the chain's parameters and of its schedule's variables."""
+    env: dict[str, str] = {}
+    """Their values, between two steps. A trigger or a run has them as its own `env`."""
+    data: dict[str, dict[str, str]] = {}
+    """The return data of the steps before the parents, by job and node, as far as it fits."""
+    files: tuple[tuple[str, Archive], ...] = ()
+    """The files that the parents pass on from earlier jobs, each with its job."""
+    nodes: tuple[str, ...] = ()
+    """Where the last steps ran, if a handler of the chain has `same_node`."""
+    failed: str = ""
+    """An earlier step that has failed."""
+    approved: TimeNs = 0
+    """The newest `Job.revision` among the steps when the chain was approved, or 0."""
+    lacks_env: bool = False
+    lacks_files: bool = False
+    """Whether files were lost on the way, or are private."""
 
 
 class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -87,11 +111,24 @@ class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the rerun was requested that this step is or follows, or 0."""
     side_runs: tuple[ParentRun, ...] = ()
     """In a rerun, the runs of the branches that are not repeated, for later steps that have several parents."""
+    shared: SharedContext | None = None
     lateness: DurationNs = 0
     """The `lateness` of the chain's first step."""
 
 
 NO_CHAIN: Final = ChainContext()
+
+
+class ParentStatus(StrEnum):
+    """How a parent's run has ended. Only a step of a chain is told of the last three."""
+
+    SUCCESS = "success"
+    FAILED = "failed"
+    PARTIALLY_FAILED = "partially_failed"
+    NOTHING_TO_DO = "nothing_to_do"
+    SKIPPED = "skipped"
+    BLOCKED = "blocked"
+    NOT_NEEDED = "not_needed"
 
 
 # This class is not in dependency.py, because the runner needs it and must not load that module's validation.
@@ -104,7 +141,7 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     scheduled_time: TimeNs = 0
     """Releases up to 0.3.0 write neither this field nor the following ones."""
     status: str = ""
-    """`success`, `failed` or `partially_failed`."""
+    """A `ParentStatus`."""
     parameters: dict[str, str] = {}
     return_data: dict[str, str] = {}
     """The JSON of each node that has returned any."""
@@ -115,7 +152,9 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     files: tuple[Archive, ...] = ()
     """The files of each node that has left any."""
     nodes: tuple[str, ...] = ()
-    """Where it ran. Only a dependent job with `same_node` is told."""
+    """Where it has met the condition. Only a dependent job with `same_node` is told."""
+    left_out: tuple[str, ...] = ()
+    """The nodes on which it should have met the condition, too."""
     traceparent: str = ""
     """Its span, if runs are traced."""
 
@@ -188,7 +227,7 @@ USER_TRIGGERS = frozenset({Trigger.MANUAL, Trigger.CREATE, Trigger.BACKFILL})
 
 
 class Reason(StrEnum):
-    """Why a fire was skipped or missed, or why a run is waiting."""
+    """Why a fire was skipped or missed, why a run is waiting, or why it has succeeded without doing anything."""
 
     OVERLAP = "overlap"
     """An earlier run of the job is in flight, and the job forbids overlap."""
@@ -222,6 +261,12 @@ class Reason(StrEnum):
     """The job is a shadow, whose fires are only recorded."""
     MISSING_DATA = "missing_data"
     """A parent's return data was lost, or a parent's variable that the job uses has no value."""
+    BLOCKED = "blocked"
+    """An earlier step of the chain has failed or was skipped."""
+    NOT_NEEDED = "not_needed"
+    """The step's condition was not met, although nothing went wrong."""
+    NOTHING_TO_DO = "nothing_to_do"
+    """The command has ended with one of the job's exit codes for that. Only successes have this reason."""
     APPROVAL = "approval"
     """A person has to approve the run. Only waiting runs have this reason."""
     REJECTED = "rejected"
@@ -251,6 +296,8 @@ class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     in_flight: int = 0
     """An earlier run that has not ended."""
+    step: str = ""
+    """Another step of the job's chain, whose run has not ended."""
     ahead: int = 0
     """A run that is ahead in the queue."""
     newer: int = 0
@@ -307,7 +354,7 @@ class Declined(msgspec.Struct, frozen=True, gc=False):
 
 
 class RunApproval(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A run's need for approval, and the answer. It only holds for the job's `revision`, which is a `Job.since`."""
+    """A run's need for approval, and the answer. It only holds for the job's `revision`, see `ChainIndex`."""
 
     revision: TimeNs
     at: TimeNs = 0
@@ -454,6 +501,16 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return ChainContext(
             self.fire, {parent.job: parent.run_id for parent in parents}, by_hand=by_hand, lateness=self.lateness
         )
+
+    @property
+    def shared(self) -> SharedContext | None:
+        """What the run has got from the earlier steps of its chain."""
+        return None if self.origin is None or self.origin.chain is None else self.origin.chain.shared
+
+    @property
+    def follows_step(self) -> bool:
+        """Whether another step of its chain has caused the run. Any other run of a step begins a run of the chain."""
+        return self.trigger is Trigger.PARENT and self.shared is not None
 
     @property
     def scheduled_time(self) -> TimeNs:

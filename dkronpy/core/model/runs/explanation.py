@@ -33,6 +33,9 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.DISABLED: "the job was disabled, or outside starts_at and expires_at",
     Reason.SHADOW: "the job was a shadow",
     Reason.MISSING_DATA: "it lacked data from its parents",
+    Reason.BLOCKED: "an earlier step did not succeed",
+    Reason.NOT_NEEDED: "its condition was not met",
+    Reason.NOTHING_TO_DO: "it had nothing to do",
     Reason.APPROVAL: "somebody has to approve it",
     Reason.REJECTED: "it was rejected",
     Reason.NO_ANSWER: "nobody approved or rejected it in time",
@@ -66,6 +69,7 @@ _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Rea
 """The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
 _SELF_EXPLAINING_REASONS: Final = frozenset(
     {Reason.CANCELLED, Reason.EXCLUDED, Reason.NO_TARGET, Reason.MISSING_DATA, Reason.REJECTED}
+    | {Reason.BLOCKED, Reason.NOT_NEEDED}
 )
 """For these reasons, a skipped execution's `error` is already the whole explanation."""
 _EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}
@@ -82,6 +86,8 @@ _ADVICE: Final[dict[str, str]] = {
     Reason.SHADOW: "",
     Reason.MISSING_DATA: "",
     Reason.REJECTED: "",
+    Reason.BLOCKED: "",
+    Reason.NOT_NEEDED: "",
 }
 
 
@@ -96,6 +102,8 @@ def describe_obstacle(obstacle: Obstacle) -> str:
     if obstacle.otherwise:
         skipped = Execution("", 0, state=ExecutionState.SKIPPED, reason=obstacle.otherwise)
         return f"it would not have run anyway: {explain_reason(skipped)}"
+    if obstacle.step:
+        return f"the chain's step {obstacle.step} has not ended"
     if obstacle.in_flight:
         return f"run {obstacle.in_flight} is in flight"
     if obstacle.ahead:
@@ -139,8 +147,9 @@ def explain_reason(execution: Execution, name_run: Callable[[int], str] | None =
         return error
     if (template := (_WAITING_TEXTS if execution.is_waiting else _REASON_TEXTS).get(reason)) is None:
         return reason
+    earlier = f"the chain's step {obstacle.step}" if obstacle.step else "an earlier run"
     text = template.format(
-        earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else "an earlier run",
+        earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else earlier,
         newer=name_run(obstacle.newer) if name_run and obstacle.newer else "a newer run",
     )
     return f"{text} ({error})" if error and reason in _REASONS_WITH_NODES else text

@@ -16,9 +16,13 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionKey
+from dkronpy.core.model.runs.parent_variables import find_parent_variables
 
 RETURN_FILES_VARIABLE: Final = "RETURN_FILES_DIR"
 PARENT_FILES_VARIABLE: Final = "PARENT_FILES_DIR"
+NO_FILES_PATH: Final = "/dev/null/no-files"
+"""What `$PARENT_FILES_DIR` names if a run can't have its files. An empty directory would look like a result, and an
+empty variable like the root. This path can never exist."""
 MAX_FILES: Final = 1000
 MAX_NAME_CHARS: Final = 500
 MAX_INDEX_BYTES: Final = 1 << 20
@@ -37,6 +41,10 @@ type RangeReader = Callable[[int, int], Awaitable[bytes]]
 
 class FilesError(Exception):
     """Files can't be kept or provided. Trying again does not help."""
+
+
+class FilesConflictError(FilesError):
+    """Two parents or nodes have left different files of one name."""
 
 
 class FileEntry(msgspec.Struct, frozen=True, array_like=True):
@@ -72,10 +80,15 @@ def is_archive_key(key: ExecutionKey) -> bool:
 
 
 def list_parent_archives(execution: Execution) -> tuple[tuple[str, Archive], ...]:
-    """Return the archives of the runs that have started this one, each with its job."""
+    """Return the archives that the runs which have started this one have left or passed on, each with its job."""
     if execution.origin is None:
         return ()
-    return tuple((run.job, archive) for run in execution.origin.parents for archive in run.files)
+    left = ((run.job, archive) for run in execution.origin.parents for archive in run.files)
+    return tuple(dict.fromkeys((*left, *(execution.shared.files if execution.shared else ()))))
+
+
+def needs_parent_files(config: Mapping[str, str]) -> bool:
+    return PARENT_FILES_VARIABLE in find_parent_variables(config).needed
 
 
 def find_file_options(config: Mapping[str, str]) -> list[str]:

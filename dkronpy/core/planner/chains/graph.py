@@ -34,8 +34,9 @@ def find_side_parents(name: str, job_of: JobLookup, dependents: Mapping[str, Col
 
 
 def active_dependency(job: Job) -> Dependency | None:
-    """Return the job's dependency on its parents, or None if it has none or would not run anyway."""
-    return None if job.disabled or job.shadow else job.dependency
+    """Return the job's dependency on its parents, or None if it has none, would not run anyway, or runs whatever
+    becomes of them."""
+    return None if job.disabled or job.shadow or job.is_handler else job.dependency
 
 
 def blocking_problem(state: JobState | None, *, include_slow: bool = False) -> OutageKind | None:

@@ -13,8 +13,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.dependency import Dependency, ParentMatch
-from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.runs.execution import ChainContext, ParentRun
+from dkronpy.core.planner.chains.conditions import meets
 from dkronpy.core.planner.chains.kinship import Kinship, is_same_cycle
 from dkronpy.core.planner.chains.parent_runs import MAX_PARENT_RUNS_BYTES, fit_into_record
 from dkronpy.core.values.differences import json_size
@@ -69,6 +69,8 @@ class Join:
     dependency: Dependency
     kinship: Kinship
     under_way: Sequence[ParentRun] = ()
+    steps: Collection[str] = ()
+    """The steps of the job's chain."""
 
     def note_sampled(self, parent_runs: Sequence[ParentRun], new: ParentRun) -> ParentRun:
         """Return the new run, with the jobs added to `chain.sampled` of which this join drops some runs.
@@ -88,11 +90,7 @@ class Join:
         """Add a parent's `new` run to the runs that have met their conditions. Return the runs that still wait, and
         one cycle of each family if the job starts."""
         waiting = {run.key: run for run in (*parent_runs, new) if run.job in self.kinship.lines}
-        sides = {
-            run.key: run
-            for run in new.chain.side_runs
-            if self.dependency.is_met_by(run.job, success=run.status == JobStatus.SUCCESS)
-        }
+        sides = {run.key: run for run in new.chain.side_runs if self._accepts(run)}
         runs = [run for run in (waiting | sides).values() if run.job != new.job and not self._is_repeated(run, new)]
         families = sorted(self.kinship.families, key=lambda family: new.job not in family)
         cycles: list[Cycle] = []
@@ -102,6 +100,11 @@ class Join:
         used = {run.job: run for cycle in cycles for run in cycle.runs}
         left = [run for run in self._without_expired(waiting.values()) if not self._is_spent(run, used.get(run.job))]
         return left, cycles
+
+    def _accepts(self, side: ParentRun) -> bool:
+        """Between the steps of a chain, every end counts."""
+        outcome = self.dependency.required_outcome(side.job)
+        return outcome is not None and (side.job in self.steps or meets(outcome, side.status))
 
     # ---- Within a family.
 

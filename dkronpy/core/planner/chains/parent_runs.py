@@ -5,9 +5,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ParentRun, tells_of_lost_data
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, SharedContext, tells_of_lost_data
 from dkronpy.core.model.runs.files import bundle_archives
+from dkronpy.core.planner.chains.conditions import parent_status
+from dkronpy.core.planner.chains.sharing import hand_on
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.differences import json_size
 
@@ -26,11 +29,11 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
         run.run_id,
         run.ended_at,
         scheduled_time=run.first.scheduled_time,
-        status=run.status().value,
+        status=parent_status(run).value,
         parameters={name: run.env[name] for name in names if name in run.env},
         return_data={result.node: result.return_data for result in results if result.return_data},
         incomplete=any(map(_has_lost_data, run.last_attempts())),
-        chain=run.first.chain,
+        chain=run.first.chain if run.first.shared is None else with_shared(run.first.chain, None),
         files=tuple(result.archive for result in results if result.archive),
     )
     return parent if run.size <= MAX_RUN_BYTES_WITH_DATA else _without_data(parent)
@@ -41,6 +44,19 @@ def _has_lost_data(execution: Execution) -> bool:
         return tells_of_lost_data(execution.error)
     # The previous leader may have stored a very large run without its results' details.
     return execution.success and not execution.reported and execution == execution.without_details
+
+
+def with_shared(chain: ChainContext, shared: SharedContext | None) -> ChainContext:
+    return replace(chain, shared=shared)
+
+
+def as_parent_step(run: Run, job: Job | None, chains: ChainIndex) -> ParentRun:
+    """Like `as_parent_run`, with what the next steps of the job's chain get."""
+    parent = as_parent_run(run, job)
+    if job is None or not job.chain:
+        return parent
+    parent = replace(parent, chain=with_shared(parent.chain, hand_on(run, job, chains.steps_of(job).values())))
+    return parent if run.size <= MAX_RUN_BYTES_WITH_DATA else _without_data(parent)
 
 
 def with_side_runs(run: ParentRun, sides: Iterable[ParentRun]) -> ParentRun:
@@ -58,14 +74,23 @@ def fit_into_record(runs: Sequence[ParentRun], max_bytes: int = MAX_PARENT_RUNS_
             break
         kept.append(run)
         room -= size
-    for index, bare in enumerate(kept):
-        if (size := json_size(runs[index]) - json_size(bare)) <= room:
-            kept[index] = runs[index]
-            room -= size
+    for fuller in ([*map(_without_earlier_data, runs)], runs):  # Each branch has a copy of the earlier steps' data.
+        for index, run in enumerate(kept):
+            if (size := json_size(fuller[index]) - json_size(run)) <= room:
+                kept[index] = fuller[index]
+                room -= size
     return tuple(kept)
 
 
+def _without_earlier_data(run: ParentRun) -> ParentRun:
+    shared = run.chain.shared
+    return run if shared is None else replace(run, chain=with_shared(run.chain, replace(shared, data={})))
+
+
 def _without_data(run: ParentRun) -> ParentRun:
+    if (shared := run.chain.shared) is not None:
+        shared = replace(shared, env={}, data={}, files=(), lacks_files=shared.lacks_files or bool(shared.files))
+        run = replace(run, chain=with_shared(run.chain, shared))
     if run.parameters or run.return_data:
         run = replace(run, parameters={}, return_data={}, incomplete=True)
     if len(run.files) > 1:  # A bundle can't stand for the files of other runs, which a rerun may have kept.

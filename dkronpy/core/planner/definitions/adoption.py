@@ -120,6 +120,8 @@ def _adopt(scheduler: SchedulerState, batch: Batch, name: str, edits: Sequence[E
         return
     since = edits[-1].since
     newest = edits[-1].job
+    scheduler.check_chain_again(backlog.adopted)
+    scheduler.check_chain_again(newest)
     decided_fires = scheduler.decided_fires(name, edits)
     settled = () if decided_fires is None else decided_fires.fires_after(since)
     if _parent_conditions(backlog.adopted) != _parent_conditions(newest):

@@ -92,8 +92,17 @@ def _apply_result(scheduler: SchedulerState, batch: Batch, report: ExecutionEnde
     elif execution.state.is_final and not adds_to_result(execution, report):
         batch.repeated_results.append((execution, report))
     else:
+        job = scheduler.job_of(execution)
+        if (
+            is_idle := job is not None
+            and report.state is ExecutionState.FAILED
+            and report.exit_code in job.nothing_to_do
+        ):
+            report = replace(report, state=ExecutionState.SUCCESS)
         returned = scheduler.runs[execution.job, execution.run_id].returned_chars if report.data else 0
         result = with_result(execution, report, returned_chars=returned, job_is_check=_is_check(scheduler, execution))
+        if is_idle and result.success:
+            result = replace(result, reason=Reason.NOTHING_TO_DO)
         if execution.state.is_final:
             results = batch.results if execution.state is ExecutionState.LOST else batch.repeated_results
             results.append((result, report))
@@ -181,6 +190,7 @@ def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None,
     if not run.may_have_run:
         if run.first.counts_as_missed:
             batch.set_state(scheduler.states, job.name, _state_after_miss(scheduler, job, run.first))
+        remember_dependents(scheduler, run, job)
         return
     state = scheduler.state(job.name)
     status = run.status()
@@ -200,7 +210,7 @@ def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None,
     if state.earlier_work:
         state = keep_earlier_work(state, scheduler.runs.of_job(job.name))
     batch.set_state(scheduler.states, job.name, state)
-    remember_dependents(scheduler, run, success=success)
+    remember_dependents(scheduler, run, job)
 
 
 def _is_fire_of_predecessor(scheduler: SchedulerState, job: Job, run: Execution) -> bool:

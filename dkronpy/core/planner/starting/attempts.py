@@ -111,7 +111,8 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     node = unsent.node
-    if node in matches.alive or node in dict(matches.refusing) or not scheduler.nodes.candidates.knows(node):
+    is_unknown = not (job.same_node or scheduler.nodes.candidates.knows(node))
+    if node in matches.alive or node in dict(matches.refusing) or is_unknown:
         return False
     if reassign(scheduler, batch, unsent, "it was away"):
         return True
@@ -124,6 +125,8 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
         if now < until and not _is_in_the_way(scheduler, job, unsent, now):
             heapq.heappush(scheduler.runs.retries, (min(until, now + ABSENCE_CHECK_INTERVAL_NS), unsent.key))
             return True
+    elif job.same_node:
+        pass  # The parent has left work on this node, so it must have an outcome.
     elif len(scheduler.runs[unsent.job, unsent.run_id].executions) > 1:  # It was drained, removed or given other tags.
         endings.withdraw(scheduler, batch, job, unsent)
         return True

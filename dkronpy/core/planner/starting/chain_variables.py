@@ -1,19 +1,21 @@
 """Describes a run's chain and its parents' runs to its process: as variables, and as the JSON of `$PARENTS_FILE`."""
 
-import re
 from collections import defaultdict
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Mapping
+from itertools import product
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
-from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, find_needed_parent_variables
+from dkronpy.core.model.runs.parent_variables import find_parent_variables, names_of_parent, variable_name
+from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, FAILED_STEP_VARIABLE
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
+from dkronpy.core.planner.chains.sharing import is_readable, lacks_files, without_private_data
+from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 from dkronpy.util.plain_text import join_names
 
@@ -21,22 +23,6 @@ MAX_VARIABLES_BYTES: Final = 64_000
 MAX_ECS_VARIABLES_BYTES: Final = 2000
 """ECS refuses a task whose command and variables exceed 8 kB together."""
 _OVERHEAD_BYTES: Final = 24
-_UNUSABLE_CHAR_PATTERN: Final = re.compile(r"[^A-Za-z0-9]")
-
-
-def without_private_data(execution: Execution, job: Job) -> Execution:
-    """Return the execution without the return data and files that the job's author may not read. That includes those
-    of a former parent, which a rerun still carries, because the author's roles were not checked for it."""
-    if (origin := execution.origin) is None or not origin.parents:
-        return execution
-    readable = set(job.parents).difference(job.private_parents)
-    parents = (
-        replace(run, return_data={}, files=(), incomplete=True)
-        if (run.return_data or run.files) and run.job not in readable
-        else run
-        for run in origin.parents
-    )
-    return replace(execution, origin=replace(origin, parents=tuple(parents)))
 
 
 def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
@@ -48,42 +34,60 @@ def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
     candidates = defaultdict[str, set[str]](set)
     for parent in execution.origin.parents:
         for key, value in _list_values(parent):
-            for name in (f"PARENT_{key}", f"PARENT_{parent.job}_{key}"):
-                candidates[_UNUSABLE_CHAR_PATTERN.sub("_", name).upper()].add(value)
+            for name in (variable_name(key), variable_name(parent.job, key)):
+                candidates[name].add(value)
+    of_parents = {*candidates}
+    if (shared := execution.shared) is not None:
+        env[FAILED_STEP_VARIABLE] = shared.failed
+        earlier = ((job, _list_data(data)) for job, data in shared.data.items())
+        for job, values in (*((parent.job, _list_values(parent)) for parent in execution.origin.parents), *earlier):
+            for (key, value), label in product(values, names_of_parent(job, shared.chain)):
+                candidates[variable_name(label, key)].add(value)
     certain = [(name, values.pop()) for name, values in candidates.items() if len(values) == 1]
     room = MAX_ECS_VARIABLES_BYTES if executor == "ecs" else MAX_VARIABLES_BYTES
-    for size, name, value in sorted((len(msgspec.json.encode(pair)), *pair) for pair in certain):
+    for _, size, name, value in sorted((pair[0] not in of_parents, json_size(pair), *pair) for pair in certain):
         room -= size + _OVERHEAD_BYTES
         if room >= 0 and "\0" not in value:
             env[name] = value
     return env
 
 
+def has_parent_files(execution: Execution, job: Job) -> bool:
+    """Return whether `$PARENT_FILES_DIR` can have all that the parents have left, even if that is nothing."""
+    return execution.origin is not None and bool(execution.origin.parents) and not lacks_files(execution, job)
+
+
 def describe_missing_data(execution: Execution, job: Job, cluster_env: Container[str]) -> str:
     """Return why a dependent job must not run with what its parents hand on, and the fix, or else "". A script may use
-    any data, so nothing may be lost. Other values that are absent only matter if the job's options name them."""
+    any data, so nothing may be lost, unless the job is there to clean up. Other values that are absent only matter if
+    the job's options name them."""
     parents = () if execution.origin is None else execution.origin.parents
     former = [run.job for run in parents if run.files and run.job not in job.parents]
     if former and job.executor == SHELL_DESCRIPTION.name:
         return f"{join_names(former)} has left files for this run, but is no longer its parent: start a new run"
     if not (job.parents and needs_variables(job.executor, job.executor_config)):
         return ""
-    readable = [run for run in parents if run.job in job.parents and run.job not in job.private_parents]
-    if lost := [run.job for run in readable if run.incomplete]:
+    if execution.shared is not None and execution.shared.lacks_env:
+        return "the chain's parameters were too large to be passed on: give it shorter ones"
+    readable = [run for run in parents if is_readable(run, job)]
+    if not job.is_handler and (lost := [run.job for run in readable if run.incomplete]):
         fix = "return less, as valid KEY=VALUE lines, JSON or files, and rerun that step"
         return f"the return data, files or parameters of {join_names(lost)} were lost: {fix}"
-    if not (needed := find_needed_parent_variables(job.executor_config.values())):
+    if not (needed := {*find_parent_variables(job.executor_config).needed}):
         return ""
     needed -= {*execution.env, *(parameter.name for parameter in job.parameters)}
-    needed -= build_chain_env(without_private_data(execution, job), job.executor).keys()
-    if parents and all(run in readable for run in parents if run.files):
+    given = build_chain_env(without_private_data(execution, job), job.executor)
+    needed -= given.keys()
+    if has_parent_files(execution, job):
         needed.discard(PARENT_FILES_VARIABLE)  # The node sets it.
     if not (name := min((name for name in needed if name not in cluster_env), default="")[:100]):
         return ""
     if not parents:
         why = f"no parent has started this run: rerun an earlier run, or give the trigger the variable {name}"
-    elif len(readable) < len(parents):
+    elif len(readable) < len(parents) or job.private_parents:
         why = "the job's last editor may not read a parent's output: let somebody who may read it save the job"
+    elif others := [each for each in given if each.endswith(name.removeprefix("PARENT"))]:
+        why = f"its parents have no such value, or differ in it: write ${min(others, key=len)}"
     else:
         why = "no parent returned it, their values differ, or it is too large: check what they return"
     return f"${name} has no value, because {why}. If it is optional, write ${{{name}:-}}"
@@ -96,7 +100,11 @@ def _list_values(parent: ParentRun) -> Iterator[tuple[str, str]]:
         yield "SCHEDULE_TIME", format_epoch_seconds(parent.scheduled_time)
     for name, value in parent.parameters.items():
         yield f"PARAM_{name}", value
-    for data in set(parent.return_data.values()):
+    yield from _list_data(parent.return_data)
+
+
+def _list_data(by_node: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    for data in set(by_node.values()):
         yield "DATA", data
         try:
             for key, raw in msgspec.json.decode(data, type=dict[str, msgspec.Raw]).items():

@@ -31,21 +31,51 @@ _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 
 def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
-    """Return the job's oldest queued run. Runs that the gate holds back, or that wait for nodes which the others don't
-    need, are in nobody's way."""
+    """Return the job's oldest queued run. Runs that the gate holds back, that wait for nodes which the others don't
+    need, or that wait for the end of a chain's run to which the others belong, are in nobody's way."""
     run_ids = scheduler.queue.by_job.get(job.name, ())
     holds = bool(run_ids) and is_closed(scheduler, job)
     for run_id in run_ids:
         run = scheduler.runs.placeholder(job.name, run_id)
         if holds and run.is_held:
             continue
-        awaits_own_nodes = run.not_before and required_nodes(scheduler, job, run)
-        if not awaits_own_nodes or find_nodes(scheduler, job, run)[1] is None:
+        if job.is_later_step and find_chain_runs(scheduler, job, run):
+            continue
+        missing = find_nodes(scheduler, job, run)[1] if run.not_before and required_nodes(scheduler, job, run) else None
+        if missing is None or not (missing.absent_nodes or job.wait_for_target):
             return run
     return None
 
 
-def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker | None:
+def find_chain_runs(scheduler: SchedulerState, job: Job, run: Execution | None) -> list[tuple[str, int]]:
+    """Return the runs and triggers, as (job, run id), that keep the job's chain busy. They only matter if the chain
+    allows no overlap, and only for a `run` that would begin another run of the chain."""
+    if not job.chain or (run is not None and run.follows_step):
+        return []
+    first = scheduler.chains.first_step(job.chain)
+    if first is None or first.may_overlap:
+        return []
+    found: list[tuple[str, int]] = []
+    for name in scheduler.chains.steps_of(job):
+        for each in scheduler.runs.of_job(name):
+            has_begun = each.placeholder is None or each.first.follows_step
+            if each.dependents or (has_begun and not each.is_complete):
+                found.append((name, each.run_id))
+        for run_id, chain in scheduler.triggers.chained.get(name, {}).items():
+            trigger = scheduler.triggers.get(name, run_id)
+            if chain.shared is not None and trigger is not None and trigger.kind is Trigger.PARENT:
+                found.append((name, run_id))
+    return sorted(found)
+
+
+def list_overlapping(scheduler: SchedulerState, job: Job, run: Execution | None) -> list[Execution]:
+    """Return the executions of the job's runs in flight, and those of the runs that keep its chain busy."""
+    others = (scheduler.runs.get(key) for key in find_chain_runs(scheduler, job, run) if key[0] != job.name)
+    steps = (execution for other in others if other is not None for execution in other.executions.values())
+    return [*scheduler.runs.executions_in_flight(job.name), *steps]
+
+
+def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool, run: Execution | None = None) -> Blocker | None:
     """Return what keeps a run of the job from starting now, apart from missing nodes. The run is either the oldest in
     the queue, or `new`, and then must not overtake queued ones."""
     queue = scheduler.queue
@@ -53,8 +83,10 @@ def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker |
         # A newer release may have queued it for a reason that this one doesn't know.
         reason = Reason.OVERLAP if first.takes_turn else _REASONS_BY_VALUE.get(first.reason, Reason.GROUP_FULL)
         return Blocker(reason, Obstacle(ahead=first.run_id))
-    if job.concurrency is not Concurrency.ALLOW and (groups := scheduler.runs.in_flight.get(job.name)):
-        return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
+    if job.concurrency is not Concurrency.ALLOW and (run_ids := scheduler.runs.in_flight.get(job.name)):
+        return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(run_ids)))
+    if busy := find_chain_runs(scheduler, job, run):
+        return Blocker(Reason.OVERLAP, Obstacle(step=busy[0][0]))
     for trial in scheduler.runs.trials:
         if job.concurrency is not Concurrency.ALLOW and is_trial_of(trial, job.name):
             return Blocker(Reason.OVERLAP, "a trial run of the job is in progress")
@@ -65,10 +97,11 @@ def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool) -> Blocker |
 
 
 def find_queue_refusal(
-    scheduler: SchedulerState, job: Job, blocker: Blocker, trigger: Trigger, *, no_node: bool
+    scheduler: SchedulerState, job: Job, blocker: Blocker, run: Execution, *, no_node: bool
 ) -> Blocker | None:
     """Return why the job's concurrency policy doesn't let a blocked run wait in the queue, or None if it may. With
     `no_node`, the catch-up policy decides which fires wait."""
+    trigger = run.trigger
     queued = len(scheduler.queue.by_job.get(job.name, ())) - scheduler.queue.count_for_past(job.name)
     if queued and is_closed(scheduler, job):
         queued -= sum(run.is_held for run in scheduler.runs.queued(job.name))
@@ -89,10 +122,12 @@ def find_queue_refusal(
             max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
         case Concurrency.FORBID if (
-            not queued and trigger in AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job)
+            not queued and trigger in AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job, run)
         ):
             return None  # A backfill or a rerun must not cause a current run to be skipped.
-        case Concurrency.FORBID if queued or job.name in scheduler.runs.in_flight:
+        case Concurrency.FORBID if (
+            queued or job.name in scheduler.runs.in_flight or find_chain_runs(scheduler, job, run)
+        ):
             return overlap
         case Concurrency.QUEUE_ONE if queued:
             return overlap
@@ -106,9 +141,12 @@ def find_queue_refusal(
             return None
 
 
-def _has_current_run(scheduler: SchedulerState, job: Job) -> bool:
-    """Return whether the job has a run in flight that belongs to no backfill and no rerun."""
-    return not all(execution.is_for_past for execution in scheduler.runs.executions_in_flight(job.name))
+def _has_current_run(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
+    """Return whether the job or its chain has a run in flight that belongs to no backfill and no rerun."""
+    triggers = (scheduler.triggers.get(*key) for key in find_chain_runs(scheduler, job, run))
+    if any(trigger and trigger.chain and not trigger.chain.past_time for trigger in triggers):
+        return True
+    return not all(execution.is_for_past for execution in list_overlapping(scheduler, job, run))
 
 
 def find_turn_deadline(scheduler: SchedulerState, job: Job, run: Execution) -> TimeNs:
@@ -120,7 +158,7 @@ def find_turn_deadline(scheduler: SchedulerState, job: Job, run: Execution) -> T
     may_catch_up = job.catchup.policy is CatchupPolicy.ALL and run.trigger in AUTOMATIC_TRIGGERS
     if not may_catch_up or len(queued) >= MAX_FIRES_AWAITING_NODE:
         return 0
-    ahead = [*scheduler.runs.executions_in_flight(job.name), *filter(None, [next_queued_run(scheduler, job)])]
+    ahead = [*list_overlapping(scheduler, job, run), *filter(None, [next_queued_run(scheduler, job)])]
     end = min(run.fire + start_window(scheduler, job, run), END_OF_SCHEDULES_NS)
     if run.lateness and not any(_was_running(scheduler, other, run.chain_time) for other in ahead):
         return end

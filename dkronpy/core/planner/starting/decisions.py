@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
+from dkronpy.core.model.chain_index import NeededApproval
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.parameter import with_defaults
@@ -18,12 +19,15 @@ from dkronpy.core.model.runs.execution import (
     RunApproval,
     Trigger,
 )
-from dkronpy.core.model.runs.files import list_parent_archives
+from dkronpy.core.model.runs.files import NO_FILES_PATH, PARENT_FILES_VARIABLE, list_parent_archives
 from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.batch import Batch, Decision, PendingDispatch
+from dkronpy.core.planner.chains.conditions import find_unmet_condition
+from dkronpy.core.planner.chains.sharing import without_private_data
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
+from dkronpy.core.planner.results.dependents import remember_dependents
 from dkronpy.core.planner.results.endings import count_missed
 from dkronpy.core.planner.results.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.run import Run
@@ -31,7 +35,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import (
     build_chain_env,
     build_parents_file,
-    without_private_data,
+    has_parent_files,
 )
 from dkronpy.core.planner.starting.concurrency import find_blocker, find_queue_refusal, find_turn_deadline
 from dkronpy.core.planner.starting.gate import Refusal, ask_gate, is_outcome_unknown
@@ -68,7 +72,9 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
         count=decision.count,
         obstacle=decision.obstacle,
     )
-    if job.shadow and decision.reason is not Reason.CANCELLED:
+    if template.follows_step and decision.reason is not Reason.CANCELLED and (unmet := _unmet_condition(job, template)):
+        _skip(scheduler, batch, template, unmet)
+    elif job.shadow and decision.reason is not Reason.CANCELLED:
         _skip(scheduler, batch, template, _shadow_blocker(scheduler, job, template, decision.reason))
     elif job.is_external:
         if decision.trigger is not Trigger.SCHEDULE or not is_reported(scheduler, job.name, decision.fire):
@@ -86,8 +92,8 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
         detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
         _skip(scheduler, batch, template, Blocker(Reason.OVERLAP, detail))
-    elif job.approval is not None:
-        _ask_for_approval(scheduler, batch, job, template, now + job.approval.timeout)
+    elif (job.approval or job.chain) and (needed := scheduler.chains.find_approval(job, template)):
+        _ask_for_approval(scheduler, batch, job, template, needed)
     elif job.handover is not None and job.handover.elsewhere:
         _start_during_cutover(scheduler, batch, job, template, job.handover.elsewhere, refusal)
     elif refusal is not None:
@@ -96,13 +102,20 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
         _start_or_queue(scheduler, batch, job, template, now)
 
 
-def _ask_for_approval(scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, until: TimeNs) -> None:
+def _unmet_condition(job: Job, run: Execution) -> Blocker | None:
+    unmet = run.origin and run.shared and find_unmet_condition(job, run.origin.parents, run.shared)
+    return Blocker(*unmet) if unmet else None
+
+
+def _ask_for_approval(
+    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, needed: NeededApproval
+) -> None:
     waiting = len(scheduler.queue.unapproved.get(job.name, ()))
     if waiting >= job.queue_limit and not template.is_for_past:
         _skip(scheduler, batch, template, Blocker(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
         return
-    run = replace(template, approval=RunApproval(job.since))
-    run = Blocker(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=until)
+    run = replace(template, approval=RunApproval(needed.revision))
+    run = Blocker(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=scheduler.now + needed.timeout)
     add_run(scheduler, batch, [run])
     scheduler.observer.on_awaiting_approval(run)
 
@@ -121,10 +134,10 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
     trigger = template.trigger
     nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
-    blocker = find_blocker(scheduler, job, new=trigger is not Trigger.BACKFILL)
+    blocker = find_blocker(scheduler, job, new=trigger is not Trigger.BACKFILL, run=template)
     refusal = None
     if blocker is not None and not template.is_for_past:  # No later run makes up for one of those, so they all wait.
-        refusal = find_queue_refusal(scheduler, job, blocker, trigger, no_node=no_node)
+        refusal = find_queue_refusal(scheduler, job, blocker, template, no_node=no_node)
     turn_deadline = 0
     if refusal is not None and refusal.reason is Reason.OVERLAP:
         turn_deadline = find_turn_deadline(scheduler, job, template)
@@ -142,7 +155,7 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
         add_run(scheduler, batch, [waiting])
     elif blocker is not None:
         if blocker.reason is Reason.NO_TARGET:  # The node is back. Passing this on would lift `queue_limit` for good.
-            blocker = find_blocker(scheduler, job, new=False) or blocker
+            blocker = find_blocker(scheduler, job, new=False, run=template) or blocker
         add_run(scheduler, batch, [blocker.apply_to(template, ExecutionState.QUEUED)])
     elif missing is not None:
         _skip(scheduler, batch, template, missing)
@@ -238,6 +251,8 @@ def record_without_running(scheduler: SchedulerState, batch: Batch, result: Exec
     add_run(scheduler, batch, [result])
     batch.decided.append(result)
     batch.results.append((result, None))
+    if result.follows_step and (step := scheduler.job_of(result)) is not None:
+        remember_dependents(scheduler, scheduler.runs[result.job, result.run_id], step)
     if result.counts_as_missed:
         count_missed(scheduler, batch, result)
         return
@@ -262,8 +277,13 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
     work = find_work(job, state, execution)
     env = build_automatic_env(job, execution, state, scheduler.epoch)
     env.update(scheduler.env)
-    execution = without_private_data(execution, job)
     chain_env = build_date_env(scheduler, job, execution)
+    archives = ()
+    if work.executor == "shell" and has_parent_files(execution, job):
+        archives = list_parent_archives(execution)
+    elif work.executor == "shell" and (job.parents or (execution.origin and execution.origin.parents)):
+        chain_env[PARENT_FILES_VARIABLE] = NO_FILES_PATH
+    execution = without_private_data(execution, job)
     if needs_variables(work.executor, work.executor_config):
         chain_env |= build_chain_env(execution, work.executor)
     message = Dispatch(
@@ -275,7 +295,7 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
         bool(job.processors),
         chain_env=chain_env,
         parents=build_parents_file(execution),
-        parent_files=list_parent_archives(execution) if work.executor == "shell" else (),
+        parent_files=archives,
     )
     if traceparent := scheduler.tracing.of_attempt(execution):
         message.chain_env[TRACE_VARIABLE] = traceparent

@@ -121,11 +121,16 @@ def _already_succeeded(scheduler: SchedulerState, job: Job, run: Execution) -> B
     return None
 
 
-def _approval_void(_scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _approval_void(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    if run.follows_step and run.shared is not None and 0 < run.shared.approved < job.revision:
+        return Blocker(Reason.JOB_CHANGED)
     is_new = not (run.attempt or run.is_waiting)  # It has yet to ask.
-    if is_new or not (job.approval or run.approval):
+    if is_new or not (job.approval or job.chain or run.approval):
         return None
-    is_approved = run.approval is not None and run.approval.at and run.approval.revision == job.since
+    needed = scheduler.chains.find_approval(job, run)
+    if needed is None or run.approval is None:
+        return Blocker(Reason.JOB_CHANGED) if needed or run.approval else None
+    is_approved = run.approval.at and run.approval.revision == needed.revision
     return None if is_approved else Blocker(Reason.JOB_CHANGED)
 
 

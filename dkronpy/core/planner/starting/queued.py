@@ -23,7 +23,7 @@ from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker,
 from dkronpy.core.planner.results.endings import replace_execution
 from dkronpy.core.planner.results.external_runs import mark_unreported
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.concurrency import find_blocker, next_queued_run
+from dkronpy.core.planner.starting.concurrency import find_blocker, list_overlapping, next_queued_run
 from dkronpy.core.planner.starting.decisions import launch_run, record_without_running
 from dkronpy.core.planner.starting.gate import Refusal, Start, ask_gate, find_reopening
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
@@ -175,9 +175,9 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
             replace_execution(scheduler, batch, refusal.apply_to(placeholder, now))
             scheduler.queue.set_deadline(job.name, placeholder.run_id, refusal.deadline)
         return True
-    if find_blocker(scheduler, job, new=False) is not None:
+    if find_blocker(scheduler, job, new=False, run=placeholder) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
-            _kill_in_flight(scheduler, job)
+            _kill_in_flight(scheduler, job, placeholder)
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
     if missing is None:
@@ -202,6 +202,9 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
             return True
         _keep_waiting(scheduler, batch, placeholder, missing, until)
         scheduler.queue.set_deadline(job.name, placeholder.run_id, until)
+        return True
+    if not (missing.absent_nodes or job.wait_for_target) and missing_nodes.required_nodes(scheduler, job, placeholder):
+        record_without_running(scheduler, batch, give_up_waiting(placeholder, job, missing, now))  # They won't return.
         return True
     if placeholder.obstacle == _BUSY_NODES.detail or placeholder.takes_turn:  # The node has left meanwhile.
         _keep_waiting(scheduler, batch, placeholder, missing, placeholder.not_before)
@@ -230,11 +233,12 @@ def _needs_turn(scheduler: SchedulerState, job: Job) -> bool:
     return not job.concurrency_groups and (scheduler.load.since > 0 or scheduler.admit(job) is not Verdict.ADMITTED)
 
 
-def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
+def _kill_in_flight(scheduler: SchedulerState, job: Job, newer: Execution) -> None:
     """Make way for a newer run. While that has no node, as during a drain, executions on connected nodes go on."""
     _, missing = find_nodes(scheduler, job)
-    for execution in scheduler.runs.executions_in_flight(job.name):
-        if missing is not None and execution.node in scheduler.nodes.spools:
+    handlers = {name for name, step in scheduler.chains.steps_of(job).items() if step.is_handler and name != job.name}
+    for execution in list_overlapping(scheduler, job, newer):
+        if execution.job in handlers or (missing is not None and execution.node in scheduler.nodes.spools):
             continue
         # Another backfill can make up for a backfill's own run, but not for a later step or a rerun.
         if not execution.state.is_final and (execution.trigger is Trigger.BACKFILL or not execution.is_for_past):

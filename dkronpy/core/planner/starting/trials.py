@@ -46,7 +46,7 @@ def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id:
         nodes = [node for node in required if node in matches.in_session][:1]
     if scheduler.hold.active or scheduler.is_from_trial_restore(record.at):
         blocker = Blocker(Reason.PAUSED)
-    elif any(each is not None and each.approval is not None for each in (job, scheduler.current(job.name))):
+    elif any(each and scheduler.chains.find_approval(each, template) for each in (job, scheduler.current(job.name))):
         blocker = Blocker(Reason.CANCELLED, "the job needs approval, for which a trial can't wait: save it and run it")
     elif now - record.at > MAX_START_DELAY_NS:
         blocker = Blocker(Reason.CANCELLED, "no leader could start it in time")
@@ -55,7 +55,7 @@ def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id:
     elif not nodes:
         blocker = Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing))
     else:
-        blocker = find_blocker(scheduler, job, new=False)
+        blocker = find_blocker(scheduler, job, new=False, run=template)
     if blocker is None:
         launch_run(scheduler, batch, job, template, nodes)
         return

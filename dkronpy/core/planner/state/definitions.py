@@ -9,6 +9,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import EMPTY_STATE, JobState
 from dkronpy.core.model.outage import Urgency
@@ -61,6 +62,8 @@ class JobDefinitions:
         self.states = StateTable.of(states)
         self.dependents: dict[str, set[str]] = {}
         """Dependent jobs by parent, according to their `current` definitions."""
+        self.chains = ChainIndex()
+        """The steps of chains, also by their `current` definitions."""
         self.timeline = FireTimeline()
         self.backlogs: dict[str, JobBacklog] = {}
         self.edited: dict[str, JobBacklog] = {}
@@ -221,6 +224,7 @@ class JobDefinitions:
         return DecidedFires(old, schedule, since, until, undecided, frozenset(state.settled), early)
 
     def _update_dependents(self, old: Job | None, new: Job | None) -> None:
+        self.chains.note_edit(old, new)
         if old is not None:
             for parent in old.parents:
                 self.dependents[parent].discard(old.name)

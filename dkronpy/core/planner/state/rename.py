@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, TriggerOrigin
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, SharedContext, TriggerOrigin
 from dkronpy.core.schedule.parser import depends_on_job
 from dkronpy.core.values.units import TimeNs
 
@@ -56,7 +56,7 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             is_hashed = job.spread or any(depends_on_job(text, job.hash) for text in schedules)
             hash_id = job.hash_id or (self.old if is_hashed else "")
             return replace(job, name=self.new, hash_id="" if hash_id == self.new else hash_id)
-        if self.old not in job.parents:
+        if self.old not in job.parents and self.old not in job.private_parents:
             return job
         if job.depends_on is not None:
             parents = tuple(replace(parent, job=self.name(parent.job)) for parent in job.depends_on.parents)
@@ -111,8 +111,17 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             sampled=self.names(chain.sampled),
             backfill=self.name(chain.backfill),
             side_runs=self._parent_runs(chain.side_runs),
+            shared=chain.shared and self._shared(chain.shared),
         )
         return chain if renamed == chain else renamed  # Only the default object itself is left out of the JSON.
+
+    def _shared(self, shared: SharedContext) -> SharedContext:
+        return replace(
+            shared,
+            data={self.name(job): data for job, data in shared.data.items()},
+            files=tuple((self.name(job), archive) for job, archive in shared.files),
+            failed=self.name(shared.failed),
+        )
 
 
 def follow_renames(renames: Sequence[Rename], name: str, time: TimeNs, *, backwards: bool = False) -> str:

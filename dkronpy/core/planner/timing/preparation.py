@@ -66,7 +66,7 @@ class PreparedTimeline:
                 yield
                 continue
             key = None
-            if job.parent_job or job.depends_on or job.shadow:
+            if job.parent_job or job.depends_on or job.shadow or job.chain:
                 self.dependents_and_shadows[name] = job
             elif not (job.schedules or job.handover):
                 timing = job.schedule, job.timezone, job.hash, job.disabled, job.starts_at, job.expires_at, job.spread

@@ -13,7 +13,7 @@ def announce_request(alerts: AlertState, run: Execution) -> None:
     scheduler = alerts.scheduler
     outbox = alerts.outbox
     job = scheduler.current(run.job)
-    if job is None or job.approval is None:
+    if job is None or (needed := scheduler.chains.find_approval(job, run)) is None:
         return
     subject = NotificationSubject(
         job.name,
@@ -21,7 +21,7 @@ def announce_request(alerts: AlertState, run: Execution) -> None:
         urgent=scheduler.is_urgent(job),
         owner=job.owner,
         team=alerts.team_of(job.name, job),
-        request=ApprovalRequest(job.approval.role, run.not_before),
+        request=ApprovalRequest(" and ".join(needed.roles), run.not_before),
     )
     for channel in outbox.channel_index.recipients(job):
         receiver = receiver_of(job, channel)

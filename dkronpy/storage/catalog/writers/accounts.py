@@ -91,11 +91,16 @@ class RoleWriter(NamedRecords[Role]):
         return await self._put(role.name, make, by=by)
 
     async def delete(self, name: str, *, by: str) -> Role | None:
-        """Delete a role and return it, or None if there is none. Raises HasDependentsError if tokens have the role."""
+        """Delete a role and return it, or None if there is none. Raises HasDependentsError if tokens have the role, or
+        if an approval names it."""
 
         def check(_: Role | None) -> None:
             if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has_role(name)):
                 raise HasDependentsError("tokens", f"tokens have role {name!r}: {join_names(users)}; revoke them first")
+            jobs = self._mirror.definitions.values()
+            if names := sorted(job.name for job in jobs if job.approval and job.approval.role == name):
+                problem = f"the role {name!r} approves the runs of {join_names(names)}: change their approval first"
+                raise HasDependentsError("jobs", problem)
 
         return await self._delete(name, check, by=by)
 

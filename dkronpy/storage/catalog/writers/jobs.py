@@ -12,7 +12,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind, changed_fields
 from dkronpy.core.model.deleted_job import DeletedJob, TrashId
 from dkronpy.core.model.dependency import DependencyLoopError
-from dkronpy.core.model.job import Edit, Job
+from dkronpy.core.model.job import Edit, Job, keep_revision
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
@@ -193,13 +193,14 @@ class JobRecordWriter(Writer):
                 # Edits are ordered by their time, so this edit must follow the previous one even if a clock was ahead.
                 since = max(now, previous_edit + 1)
             job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
+            job = keep_revision(job, old)
             if not restoring:
                 _check_not_past(job, old)
             guards += self._check_parents(job)
             operations: list[Operation] = []
             has_no_state = old is None and name not in self._mirror.states
             counts = state if old is None or state is None else self._missing_counts(name, state)
-            changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
+            changed = old is None or counts is not None or _differs(job, old)
             if changed:
                 operations += self._put_revisions([job], by, counts, dependents if old is None else 0)
                 was_here = old is not None or deleted is not None  # An import also brings a state.
@@ -427,6 +428,10 @@ class JobRecordWriter(Writer):
             raise error
         names = [ancestor.name for ancestor in ancestors_of(self._mirror, job)]
         return [guard_unchanged(self._keys.job(name), self._mirror.jobs[name]) for name in names]
+
+
+def _differs(job: Job, old: Job) -> bool:
+    return job != msgspec.structs.replace(old, since=job.since, same_work_since=job.same_work_since)
 
 
 def _check_not_past(job: Job, old: Job | None) -> None:

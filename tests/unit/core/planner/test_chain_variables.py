@@ -5,7 +5,8 @@ import json
 from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun, TriggerOrigin
-from dkronpy.core.planner.starting.chain_variables import build_chain_env, build_parents_file, without_private_data
+from dkronpy.core.planner.chains.sharing import without_private_data
+from dkronpy.core.planner.starting.chain_variables import build_chain_env, build_parents_file
 from dkronpy.core.values.units import SECOND
 
 

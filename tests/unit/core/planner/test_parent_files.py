@@ -7,8 +7,9 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionState, NodeResult, ParentRun, TriggerOrigin
 from dkronpy.core.model.runs.files import is_bundle, list_parent_archives
 from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record
+from dkronpy.core.planner.chains.sharing import without_private_data
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.starting.chain_variables import describe_missing_data, without_private_data
+from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 
 ARCHIVE = Archive(1, 1, "n1", 50)
 PARENT = ParentRun("export", 1, status="success", files=(ARCHIVE,))

@@ -30,6 +30,7 @@ export function ApprovalCard({ run, zone, onAnswered }) {
       ['Role', request.role],
       ['Answer by', html`${show(request.expires_at, 'full', zone)} <span class="muted">(${relative(request.expires_at)})</span>`],
       ['Parameters', pairsOf(request.env)],
+      ...request.earlier_steps.flatMap(stepFacts),
       ...request.parents.flatMap(parentFacts),
     ]} />
     ${request.may_answer ? html`
@@ -47,7 +48,16 @@ function parentFacts({ job, run_id: runId, status, parameters, return_data: retu
   return [
     ['Parent', html`<a href=${href(['jobs', job, 'runs', runId])}>${job}</a> <span class="muted">${status.replace('_', ' ')}</span>`],
     ['Its parameters', pairsOf(parameters)],
-    ...(returned ? Object.entries(returned).map(([node, data]) => [`Returned on ${node}`, html`<pre>${JSON.stringify(data, null, 1)}</pre>`])
-      : [['Returned', html`<span class="muted">Your roles don’t show the output of ${job}.</span>`]]),
+    ...dataFacts(job, returned),
   ];
 }
+
+/** @param {{ job: string, return_data: object | null }} step */
+function stepFacts({ job, return_data: returned }) {
+  return [['Earlier step', html`<a href=${href(['jobs', job])}>${job}</a>`], ...dataFacts(job, returned)];
+}
+
+/** @type {(job: string, returned: object | null) => unknown[][]} */
+const dataFacts = (job, returned) => (returned
+  ? Object.entries(returned).map(([node, data]) => [`Returned on ${node}`, html`<pre>${JSON.stringify(data, null, 1)}</pre>`])
+  : [['Returned', html`<span class="muted">Your roles don’t show the output of ${job}.</span>`]]);

@@ -1,0 +1,136 @@
+"""The rules by which `POST /v1/apply` replaces a chain as a whole. Nothing here writes."""
+
+import dataclasses
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from dkronpy.api.base.known_names import graph_of, with_names
+from dkronpy.api.base.visibility import Visibility
+from dkronpy.api.jobs.apply_plan import JobPlan
+from dkronpy.api.jobs.validation import name_in
+from dkronpy.core.model.apply_request import ApplyRequest
+from dkronpy.core.model.graph_checks import GraphError, find_graph_errors
+from dkronpy.core.model.job import Job
+from dkronpy.core.values.scalars import object_or_empty
+from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.plain_text import join_names
+
+
+def with_chain_fields(documents: Sequence[object], mirror: Mirror, visibility: Visibility) -> Sequence[object]:
+    """Return the documents with what they leave out, but must not simply keep: a chain's approval stays with whichever
+    step is the first, and a step that takes the name of its chain is no longer a step."""
+
+    def complete(data: object) -> object:
+        if not (fields := object_or_empty(data)):
+            return data
+        name = name_in(fields) or ""
+        former = str(fields.get("renamed_from"))
+        stored = visibility.get_job(name) or visibility.get_job(former)
+        if stored is not None and stored.value.name == former and stored.value.chain == name:
+            return {"chain": ""} | fields
+        first = mirror.chains.first_step(str(fields.get("chain")))
+        if first is None or first.approval is None or not visibility.sees(first.name):
+            return fields
+        if fields.get("first_step"):
+            return {"approval": first.approval.to_document()} | fields
+        is_demoted = stored is not None and stored.value.name == first.name and "first_step" in fields
+        return {"approval": None, **fields} if is_demoted else fields
+
+    return [*map(complete, documents)] if mirror.chains else documents
+
+
+class ChainReplacement:
+    """The stored jobs that the request's chains replace, and what stands in the way."""
+
+    def __init__(self, request: ApplyRequest, plans: Mapping[str, JobPlan], mirror: Mirror, visibility: Visibility):
+        self._request = request
+        self._plans = plans
+        self._mirror = mirror
+        self._visibility = visibility
+        self._renamed = {plan.former_name for plan in plans.values()}
+        self._errors: list[GraphError] = []
+        self._successors: dict[str, str] = {}
+        """For each job that goes, one of the request's jobs that take its place."""
+        for plan in plans.values():
+            if plan.job.first_step and plan.job.chain in request.chains:
+                self._replace_chain(plan)
+            elif not plan.job.chain and plan.job.name in mirror.chains and (plan.stored is None or plan.former_name):
+                self._replace_chain_by_job(plan)
+
+    def _leftovers(self, jobs: Iterable[Job]) -> list[Job]:
+        return [job for job in jobs if job.name not in self._plans and job.name not in self._renamed]
+
+    def _is_in_set(self, job: Job) -> bool:
+        return bool(job.applied_set) and job.applied_set == self._request.applied_set
+
+    def _replace_chain(self, first: JobPlan) -> None:
+        chain = first.job.chain
+        steps = [plan for plan in self._plans.values() if plan.job.chain == chain]
+        former_chains = {plan.stored.value.chain for plan in steps if plan.stored and plan.has_former_name}
+        for name in {chain, *former_chains}:
+            gone = self._leftovers(self._mirror.chains.get(name, {}).values())
+            self._successors |= dict.fromkeys((job.name for job in gone), first.job.name)
+        namesake = self._visibility.get_job(chain)
+        is_new = chain not in self._mirror.chains and first.job.name not in self._mirror.jobs
+        if namesake is None or not is_new or not self._leftovers([namesake.value]):
+            return
+        if self._is_in_set(namesake.value):
+            self._successors[chain] = first.job.name
+        else:
+            fix = f"if the chain replaces it, write renamed_from: {chain} in a step. Otherwise choose another name"
+            self._errors.append(GraphError(first.job.name, "chain", f"there is a job {chain} already: {fix}"))
+
+    def _replace_chain_by_job(self, plan: JobPlan) -> None:
+        name = plan.job.name
+        steps = self._mirror.chains[name]
+        gone = [job for job in self._leftovers(steps.values()) if self._visibility.sees(job.name)]
+        if name in self._request.chains or not gone:
+            return
+        if plan.former_name in steps or all(map(self._is_in_set, gone)):
+            self._successors |= dict.fromkeys((job.name for job in gone), name)
+        else:
+            first = min(gone, key=lambda job: not job.first_step).name
+            problem = f"there is a chain {name}, with the steps {join_names(sorted(job.name for job in gone))}"
+            fix = f"if this job replaces them, write renamed_from: {first}. Otherwise choose another name"
+            self._errors.append(GraphError(name, "name", f"{problem}: {fix}"))
+
+    def plan_removals(self) -> dict[str, JobPlan]:
+        stored = {name: self._mirror.jobs[name] for name in self._successors if self._visibility.sees(name)}
+        return {
+            name: JobPlan(replace(each.value, disabled=True, pruned=True), each, [], "deleted")
+            for name, each in stored.items()
+        }
+
+    def find_errors(self, pruned: Collection[str]) -> Iterator[GraphError]:
+        """`pruned` are further jobs that the request deletes."""
+        yield from self._errors
+        for name, plan in self._plans.items():
+            owner = plan.stored.value.chain if plan.stored else ""
+            if (
+                owner
+                and plan.job.chain not in ("", owner)
+                and not (plan.has_former_name or owner in self._request.chains)
+            ):
+                yield GraphError(name, "name", f"{name} is a step of the chain {owner}: choose another name")
+        for name, successor in self._successors.items():
+            stay = {*self._mirror.dependents.get(name, ())}.difference(self._successors, self._renamed, pruned)
+            users = {each for each in stay if each not in self._plans}
+            users.update(each for each, plan in self._plans.items() if name in plan.job.parents)
+            if users:
+                shown = {each if self._visibility.sees(each) else "a job that your roles don't show" for each in users}
+                problem = f"{name} would be deleted, but {join_names(sorted(shown))} depends on it"
+                yield GraphError(successor, "", f"{problem}: change that job, too, or keep the step")
+        gone = dict.fromkeys({*self._successors, *self._renamed} - {""})
+        written = gone | {name: plan.job for name, plan in self._plans.items()}
+        graph = graph_of(self._mirror)
+        graph = dataclasses.replace(graph, variables=with_names(graph.variables, self._request.variables))
+        yield from find_graph_errors(graph, written, self._visibility.sees)
+
+
+def refuse_together(plans: Collection[JobPlan]) -> None:
+    """Write no step of a chain if one is refused, because half a chain would run."""
+    refused = {plan.job.chain: plan.job.name for plan in plans if plan.problem and plan.job.chain}
+    for plan in plans if refused else ():
+        if plan.job.chain in refused and plan.action != "unchanged" and not plan.problem:
+            plan.give_up("refused", f"the chain is not changed, because its step {refused[plan.job.chain]} is refused")

@@ -1,0 +1,159 @@
+"""Finds what can only be wrong about several jobs together: the shape of a chain, and values that never arrive."""
+
+from collections.abc import Callable, Collection, Container, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from dkronpy.core.model.chain_index import ChainIndex
+from dkronpy.core.model.dependency import RequiredParents
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.job_variables import find_unknown_variables
+from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
+from dkronpy.core.model.runs.parent_variables import find_parent_variables, names_of_parent, variable_name
+from dkronpy.core.options.http import HTTP_DESCRIPTION
+
+_ABOUT_ANY_PARENT: Final = ("JOB", "STATUS", "SCHEDULE_TIME")
+
+
+class GraphError(NamedTuple):
+    """A mistake in the `field` of a `job` that is being written."""
+
+    job: str
+    field: str
+    message: str
+
+
+@dataclass(frozen=True)
+class JobGraph:
+    """The stored jobs, and those that a request writes in their place. None stands for one that it removes."""
+
+    stored: Mapping[str, Job]
+    dependents: Mapping[str, Collection[str]]
+    chains: ChainIndex
+    variables: Container[str]
+    """The cluster's variables."""
+    written: Mapping[str, Job | None] = field(default_factory=dict[str, Job | None])
+
+    def get(self, name: str) -> Job | None:
+        return self.written[name] if name in self.written else self.stored.get(name)
+
+    def earlier_steps(self, job: Job) -> list[Job]:
+        """Return the steps of the job's chain from which it descends."""
+        found = {job.name: job}
+        queue = [job]
+        for step in queue:
+            for parent in map(self.get, step.parents if step.is_later_step else ()):
+                if parent is not None and parent.chain == job.chain and parent.name not in found:
+                    found[parent.name] = parent
+                    queue.append(parent)
+        return queue[1:]
+
+    def concerned_by(self, job: Job) -> set[str]:
+        """Return the stored jobs that can get values from this one."""
+        return {*self.dependents.get(job.name, ()), *self.chains.steps_of(job)} - {job.name}
+
+
+def find_graph_errors(
+    before: JobGraph, written: Mapping[str, Job | None], can_see: Callable[[str], bool] = lambda _: True
+) -> Iterator[GraphError]:
+    """Yield the mistakes that writing these jobs would add. What is wrong with the stored jobs already may stay."""
+    after = JobGraph(before.stored, before.dependents, before.chains, before.variables, written)
+    steps = ChainIndex()
+    for job in filter(None, written.values()):
+        steps.note_edit(None, job)
+    culprits: dict[str, str] = {}
+    for name, job in written.items():
+        old = before.get(name)
+        if job is not None and job != old:
+            culprits |= dict.fromkeys(before.concerned_by(old) if old else (), name)
+        if job is None or not (job.parents or job.chain):
+            continue
+        if job.chain:
+            others = (step for each, step in before.chains.steps_of(job).items() if each not in written)
+            chain = [*steps[job.chain].values(), *others]
+            problems = [*_find_shape_errors(after, job, chain)]
+            if job.is_later_step and (old is None or old.executor_config != job.executor_config):
+                shared = {each for step in chain if step.first_step for entry in step.schedules for each in entry.env}
+                problems += find_unknown_variables(job, before.variables, shared)
+            yield from (GraphError(name, *problem) for problem in problems)
+        tolerated = _find_lacking(before, old) if old else set[str]()
+        needed = find_parent_variables(job.executor_config).needed
+        for variable in sorted(needed.intersection(_find_lacking(after, job)) - tolerated):
+            option = next(option for option, text in job.executor_config.items() if variable in text)
+            yield GraphError(name, f"executor_config.{option}", _describe_lacking(after, job, variable))
+    for name, culprit in culprits.items():
+        if name not in written and (job := before.get(name)) and (lost := find_lost_variables(before, after, job, job)):
+            other = name if can_see(name) else "a job that your roles don't show"
+            yield GraphError(
+                culprit, "", f"{other} uses ${lost[0]}, which it would no longer get: change that job first"
+            )
+
+
+def find_lost_variables(before: JobGraph, after: JobGraph, old: Job, new: Job) -> list[str]:
+    """Return the variables that a job names, and that it can get before a change of other jobs but not after it."""
+    return sorted(_find_lacking(after, new) - _find_lacking(before, old))
+
+
+def _find_shape_errors(graph: JobGraph, job: Job, steps: Collection[Job]) -> Iterator[tuple[str, str]]:
+    def is_outside(name: str) -> bool:
+        return all(step.name != name for step in steps)
+
+    parents = "parent_job" if job.parent_job else "depends_on"
+    firsts = [step.name for step in steps if step.first_step and step.name != job.name]
+    if job.first_step:
+        if firsts:
+            yield "first_step", f'the chain {job.chain} begins with {firsts[0]}: to leave it, write chain: ""'
+        if not all(map(is_outside, job.parents)):
+            yield parents, "the first step can't follow another step of its chain: change the order of the steps"
+    elif not firsts:
+        yield "chain", f"there is no chain {job.chain} with a first step: write its steps in a file, and apply that"
+    elif not job.parents:
+        yield "depends_on", f'is missing: name an earlier step, or write chain: "" to take the job out of {job.chain}'
+    elif job.depends_on and job.depends_on.require is RequiredParents.ANY and any(map(is_outside, job.parents)):
+        yield "depends_on.require", "can't be any for a step with a parent outside its chain: make it a job of its own"
+    elif job.is_handler:
+        later = (step for step in (job, *graph.earlier_steps(job)) if step.is_later_step)
+        if waiting := next((step for step in later if any(map(is_outside, step.parents))), None):
+            problem = f"{waiting.name} waits for a job outside the chain, and may never end"
+            yield "on", f"can't be {job.on}, because {problem}: name that job in the chain's own depends_on"
+
+
+# ---- Values that never arrive.
+
+
+def _find_lacking(graph: JobGraph, job: Job) -> set[str]:
+    """Return the variables about parents that the job names, and that no run of them can give it."""
+    mentioned = find_parent_variables(job.executor_config).mentioned if job.parents else ()
+    parents = [*filter(None, map(graph.get, job.parents if mentioned else ()))]
+    if len(parents) < len(job.parents):  # Without a server, a parent may be unknown.
+        return set()
+    own = {parameter.name for parameter in job.parameters}
+    earlier = graph.earlier_steps(job)
+    names, prefixes = {PARENT_FILES_VARIABLE}, set[str]()
+    for source in (*parents, *earlier):
+        is_parent = source.name in job.parents
+        for label in (*((name,) for name in names_of_parent(source.name, _common_chain(job, source))), ()):
+            if is_parent:
+                names.update(variable_name(*label, key) for key in _ABOUT_ANY_PARENT)
+                names.update(variable_name(*label, "PARAM", each.name) for each in source.parameters)
+            if (is_parent or label) and source.executor != HTTP_DESCRIPTION.name:
+                prefixes.add(variable_name(*label, "DATA_"))
+    return {
+        name
+        for name in mentioned
+        if not (name in names or name in own or name in graph.variables or f"{name}_".startswith(tuple(prefixes)))
+    }
+
+
+def _common_chain(job: Job, other: Job) -> str:
+    return job.chain if job.is_later_step and other.chain == job.chain else ""
+
+
+def _describe_lacking(graph: JobGraph, job: Job, variable: str) -> str:
+    if "_PARAM_" in variable:
+        why = "no parent of that name declares such a parameter"
+    else:
+        parent = graph.get(job.parents[0]) or job
+        example = variable_name(min(names_of_parent(parent.name, _common_chain(job, parent)), key=len), "DATA_ROWS")
+        why = f"it names no parent or earlier step that can return data, as ${example} would"
+    return f"${variable[:100]} never has a value, because {why}: correct it, or write ${{{variable[:100]}:-}}"

@@ -1,0 +1,139 @@
+"""A chain from a file, through the command line and real processes."""
+
+import json
+
+import pytest
+import yaml
+
+from tests.cluster.node.test_dialling import dkron
+from tests.support.processes import Agent
+from tests.support.waiting import until
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    server = Agent(tmp_path_factory.mktemp("stored-chains") / "server", []).start()
+    try:
+        yield server
+    finally:
+        server.clean_up()
+
+
+@pytest.fixture
+def apply(server, tmp_path):
+    def apply(text, *options, code=0):
+        (tmp_path / "jobs.yml").write_text(text.replace("HERE", str(tmp_path)))
+        return dkron(server, "apply", str(tmp_path / "jobs.yml"), *options, code=code)
+
+    return apply
+
+
+def run_chain(server, name, *options, code=0, command="run"):
+    printed = dkron(server, "job", command, name, *options, "--wait", "--format", "json", code=code)
+    steps = json.JSONDecoder().raw_decode(printed[printed.index("[") :])[0]
+    return {step["job_name"].removeprefix(f"{name}-"): step["state"] for step in steps}
+
+
+NIGHT = """
+name: night
+cwd: HERE
+parameters: [{name: ROWS, default: "2"}, {name: DRY_RUN, type: boolean, default: false}]
+steps:
+  - name: export
+    nothing_to_do: 3
+    script: |
+      [ "$ROWS" != 0 ] || exit 3
+      seq "$ROWS" > "$RETURN_FILES_DIR/rows"
+      echo "rows=$ROWS" > "$RETURN_DATA_FILE"
+  - {name: check, command: 'test ! -e broken && test -s "$PARENT_FILES_DIR/rows"'}
+  - {name: undo, on: failure, command: 'echo "undo after $CHAIN_FAILED_STEP" >> log'}
+  - name: load
+    command: echo "$DRY_RUN $PARENT_EXPORT_DATA_ROWS $PARENT_PARAM_ROWS" $(cat "$PARENT_FILES_DIR/rows") >> log
+  - {name: clean, on: always, command: 'echo "clean $DRY_RUN" >> log'}
+"""
+
+
+def test_every_step_gets_the_context_and_a_record(server, apply, tmp_path):
+    def take_log():
+        lines = (tmp_path / "log").read_text().splitlines()
+        (tmp_path / "log").unlink()
+        return lines
+
+    apply(NIGHT, "--strict")
+    worked = {"export": "success", "check": "success", "undo": "not_needed", "load": "success", "clean": "success"}
+    assert run_chain(server, "night", "--param", "DRY_RUN=true") == worked
+    assert take_log() == ["true 2 2 1 2", "clean true"]
+    idle = dict.fromkeys(("check", "undo", "load"), "not_needed")
+    assert run_chain(server, "night", "--param", "ROWS=0") == worked | idle
+    assert take_log() == ["clean false"]
+    (tmp_path / "broken").touch()
+    failed = {"check": "failed", "undo": "success", "load": "blocked"}
+    assert run_chain(server, "night", "--param", "ROWS=3", code=5) == worked | failed
+    assert take_log() == ["undo after night-check", "clean false"]
+    [blocked] = [each for each in server.executions("night-load", "&skipped=true") if each["reason"] == "blocked"]
+    assert "night-check" in dkron(server, "job", "rerun", "night-load", blocked["run_id"], code=1)
+    (tmp_path / "broken").unlink()
+    assert run_chain(server, "night", command="rerun") == worked
+    assert take_log() == ["false 3 3 1 2 3", "clean false"]
+    assert "Newest run" in dkron(server, "job", "show", "night", "--format", "pretty")
+    assert "night-clean" in dkron(server, "job", "explain", "night", "--format", "pretty")
+    assert "first step" in dkron(server, "job", "run", "night", "--env", "DRY_RUN=true", code=2)
+
+
+def test_export_gives_the_steps_back(server, apply):
+    apply(NIGHT.replace("night", "again"))
+    exported = dkron(server, "job", "export", "again")
+    steps = yaml.safe_load(exported)["steps"]
+    assert sorted(step["name"] for step in steps) == ["check", "clean", "export", "load", "undo"]
+    assert {row["action"] for row in json.loads(apply(exported, "--format", "json"))} == {"unchanged"}
+
+
+BRANCHES = """
+name: branches
+cwd: HERE
+steps:
+  - {name: start, command: 'echo same > "$RETURN_FILES_DIR/a"'}
+  - {name: left, command: 'echo LEFT > "$RETURN_FILES_DIR/a"'}
+  - {name: right, depends_on: start, command: "true"}
+  - {name: join, depends_on: [left, right], command: 'JOIN'}
+"""
+
+
+@pytest.mark.parametrize(
+    ("left", "join", "state"),
+    [
+        ("same", 'grep same "$PARENT_FILES_DIR/a"', "success"),
+        ("other", 'ls "$PARENT_FILES_DIR"', "failed"),
+        ("other", 'files=$(printenv PARENT_FILES_DIR); test -n "$files" -a ! -e "$files"', "success"),
+    ],
+)
+def test_only_different_files_conflict_and_only_for_a_step_that_needs_them(server, apply, left, join, state):
+    apply(BRANCHES.replace("LEFT", left).replace("JOIN", join))
+    assert run_chain(server, "branches", code=5 * (state == "failed"))["join"] == state
+
+
+def test_a_step_that_filters_out_all_files_passes_none_on(server, apply):
+    apply(
+        """
+    name: filtered
+    steps:
+      - {name: build, command: 'touch "$RETURN_FILES_DIR/private"'}
+      - {name: filter, command: 'find "$PARENT_FILES_DIR" -name "*.html" -exec cp {} "$RETURN_FILES_DIR" +'}
+      - {name: publish, command: 'test ! -e "$PARENT_FILES_DIR/private"'}
+    """.replace('{} "$RETURN_FILES_DIR" +', '-t "$RETURN_FILES_DIR" {} +')
+    )
+    assert set(run_chain(server, "filtered").values()) == {"success"}
+
+
+def test_commands_take_the_name_of_a_chain(server, apply):
+    apply("{name: short, steps: [{name: a, command: echo one}, {name: b, command: echo two}]}")
+    run_chain(server, "short")
+    assert [line.split()[-1] for line in dkron(server, "job", "logs", "short").splitlines()] == ["one", "two"]
+    dkron(server, "job", "disable", "short")
+    assert [job["disabled"] for job in server.get("/v1/jobs?chain=short")] == [True, False]
+    dkron(server, "job", "delete", "short")
+    assert not server.get("/v1/jobs?chain=short")
+    until(lambda: not server.get("/v1/busy"), 60, "nothing runs")
+    dkron(server, "job", "undelete", "short")
+    dkron(server, "job", "enable", "short")
+    assert run_chain(server, "short") == {"a": "success", "b": "success"}
