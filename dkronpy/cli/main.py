@@ -44,6 +44,11 @@ def main(argv: Sequence[str] | None = None) -> int:
                     raise
                 context.output.flush()
                 code = _print_error(str(error), ["See `dkron help docs/reference/schedules.md`."], ExitCode.FAILED)
+    except ImportError as error:
+        if error.name != "_zstd":
+            raise
+        message = f"{sys.executable} has no module compression.zstd, which backups need"
+        code = _print_error(f"{message}: use a Python that was built with libzstd", (), ExitCode.FAILED)
     except KeyboardInterrupt:
         code = ExitCode.INTERRUPTED
     except StdoutError as error:

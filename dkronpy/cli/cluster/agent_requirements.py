@@ -14,7 +14,7 @@ from dkronpy.console.context import CommandError
 
 _LIBRARIES_BY_MODULE: Final = {"ctypes": "libffi"}
 """Modules that a Python lacks if it was built without the headers of these libraries."""
-_SERVER_LIBRARIES_BY_MODULE: Final = {"sqlite3": "SQLite"}
+_SERVER_LIBRARIES_BY_MODULE: Final = {"sqlite3": "SQLite", "compression.zstd": "libzstd"}
 _PROC_FILES: Final = ("/proc/self/stat", "/proc/self/mounts", "/proc/sys/kernel/random/boot_id")
 _MIN_SQLITE_VERSION: Final = (3, 25)  # the first with window functions
 

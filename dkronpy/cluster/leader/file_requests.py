@@ -19,6 +19,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import format_size
 from dkronpy.storage.history.archives import read_archive
 from dkronpy.storage.history.contract import HistoryError, HistoryFullError, HistoryRejectedError
+from dkronpy.storage.history.total_limit import TotalLimit
 from dkronpy.util.tasks import start_critical_task
 
 _WORKERS: Final = 3
@@ -29,6 +30,7 @@ class FileRequests:
     def __init__(self, resources: LeaderResources, scheduler: SchedulerState) -> None:
         self._resources = resources
         self._history = resources.history
+        self._limit = resources.history_limit or TotalLimit(resources.history, None)
         self._scheduler = scheduler
         self._requests: dict[str, deque[tuple[NodeSession, ArchiveRequest]]] = {}
         """The newest requests of each node that wait. A node only sends more after it has given up the older ones."""
@@ -103,5 +105,6 @@ class FileRequests:
         limit = read_files_limit({} if job is None else job.executor_config)
         if limit and request.offset + len(request.data) > limit + files.MAX_INDEX_BYTES:
             raise FilesError(f"its files exceed the files_limit of {format_size(limit)}")
-        await self._history.write_output(OutputChunk(*files.archive_key(request.key), request.offset, request.data))
+        part = OutputChunk(*files.archive_key(request.key), request.offset, request.data)
+        await self._limit.store_files(part, request.total)
         return b""

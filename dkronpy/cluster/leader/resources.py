@@ -23,6 +23,7 @@ from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange, Versioned
 from dkronpy.storage.history.contract import History
+from dkronpy.storage.history.total_limit import TotalLimit
 from dkronpy.storage.store.contract import Store
 
 
@@ -121,6 +122,7 @@ class LeaderResources:
     Returns why this server may not lead, or None if its clock is right."""
     suspected: Callable[[], Collection[str]] = frozenset
     """Returns the members that gossip suspects to have failed."""
+    history_limit: TotalLimit | None = None
     tasks: Sequence[Callable[[TermContext], TermTask]] = ()
     """The factories of the features' tasks. They run before the first plan, and one may set the planner's observer."""
     suspension: FireSuspension = field(default_factory=FireSuspension)

@@ -85,8 +85,11 @@ class TrashKeeper:
             target = trash_name((name, number))
             own = [edit for edit in edits if start < edit.since <= record.since]
             start = record.since
-            await self._commit(Put(self._keys.old_edit(target, edit.since), encode(edit)) for edit in own)
-            await self._move_executions(ExecutionQuery(job=name, until=record.since), target)
+            if record.is_purged:  # Unlike a move, this works on a full disk.
+                await self._history.delete(name, until=record.since)
+            else:
+                await self._commit(Put(self._keys.old_edit(target, edit.since), encode(edit)) for edit in own)
+                await self._move_executions(ExecutionQuery(job=name, until=record.since), target)
             await self._resources.catalog.trash.mark_moved((name, number), record)
 
     async def _complete_audit_events(self, edits: Mapping[str, Sequence[Edit]]) -> None:

@@ -69,7 +69,7 @@ class FileTransfers:
     async def _upload(self, result: ExecutionEnded) -> None:
         try:
             with archive_path(self._spool_dir, spool_name(result.key)).open("rb") as archive:
-                build = partial(_build_store_request, result.key, archive.fileno())
+                build = partial(_build_store_request, result, archive.fileno())
                 async for _ in self._requests.stream(build, result.files_size):
                     pass
         except (FilesError, OSError) as error:
@@ -133,10 +133,10 @@ def _discard(path: Path) -> None:
     asyncio.get_running_loop().run_in_executor(None, partial(shutil.rmtree, doomed, ignore_errors=True))
 
 
-def _build_store_request(key: ExecutionKey, archive: int, offset: int, size: int) -> ArchiveRequest:
+def _build_store_request(result: ExecutionEnded, archive: int, offset: int, size: int) -> ArchiveRequest:
     if not (data := os.pread(archive, size, offset)):
         raise FilesError("the node has lost a part of the files")
-    return ArchiveRequest(key, offset, data)
+    return ArchiveRequest(result.key, offset, data, total=result.files_size)
 
 
 def _without_files(result: ExecutionEnded, reason: object) -> ExecutionEnded:

@@ -13,7 +13,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.values.units import DAY, TimeNs
 
 TRASH_RETENTION_NS: Final = 7 * DAY
-_MARK: Final = "~deleted-"
+TRASH_MARK: Final = "~deleted-"
 """No job's name can contain this."""
 
 type TrashId = tuple[str, int]
@@ -47,8 +47,8 @@ class DeletedJob(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 def trash_name(id: TrashId) -> str:
     """Return the made-up name, which is no longer than a job's name may be."""
     name, number = id
-    return f"{name[:24]}{_MARK}{number}-{crc32(name.encode()):08x}"
+    return f"{name[:24]}{TRASH_MARK}{number}-{crc32(name.encode()):08x}"
 
 
 def is_in_trash(name: str) -> bool:
-    return _MARK in name
+    return TRASH_MARK in name

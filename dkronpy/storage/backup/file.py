@@ -23,6 +23,8 @@ from dkronpy.util.files.kinds import BACKUP_PREFIX, GZIP_MAGIC, ZSTD_MAGIC, is_b
 
 FORMAT_VERSION: Final = 2
 MAX_HEADER_BYTES: Final = 4096
+MAX_LINE_BYTES: Final = 64 << 20
+"""No release writes a line of more than a few megabytes."""
 _COPY_HINT: Final = "copy the original again, in binary mode"
 
 
@@ -135,7 +137,7 @@ class BackupWriter:
             raise BackupError(f"can't write {self._path}: {error.strerror}") from error
         self._temp_path = Path(name)
         self._raw = os.fdopen(descriptor, "wb")
-        self._file = zstd.ZstdFile(self._raw, "wb")
+        self._file = zstd.ZstdFile(self._raw, "wb", options={zstd.CompressionParameter.checksum_flag: 1})
         return self
 
     def write(self, line: BackupLine) -> None:
@@ -235,5 +237,6 @@ def _parse_lines(file: BufferedIOBase, path: Path, head: bytes) -> Iterator[Back
                 checksum.update(data)
                 counts[type(line)] += 1
                 yield line
-        data = file.readline()
+        if len(data := file.readline(MAX_LINE_BYTES)) == MAX_LINE_BYTES:
+            raise BackupError(f"{path} is damaged: a line is longer than {MAX_LINE_BYTES >> 20} MB; {_COPY_HINT}")
     raise EOFError  # as for a compressed file whose end is missing

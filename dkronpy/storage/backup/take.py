@@ -120,8 +120,11 @@ async def _write_audit_events(history: History, keys: Keys, values: Collection[s
     return lines
 
 
-async def _write_outputs(history: History, executions: Iterable[Execution], write: _WriteLine) -> int:
+async def _write_outputs(history: History, executions: Collection[Execution], write: _WriteLine) -> int:
     lines = 0
+    for execution in executions:
+        if size := execution.files_size:
+            lines += await _write_output(history, archive_key(execution.key), StoredOutput(size, b"", size), write)
     for keys in _split_into_reads(executions):
         for key, tail in (await history.read_tails(keys, tail=_OUTPUT_BYTES_PER_LINE)).items():
             lines += await _write_output(history, key, tail, write)
@@ -134,9 +137,6 @@ def _split_into_reads(executions: Iterable[Execution]) -> Iterator[list[Executio
     size = 0
     for execution in executions:
         keys.append(execution.key)
-        if execution.files_size:
-            keys.append(archive_key(execution.key))
-            size += min(execution.files_size, _OUTPUT_BYTES_PER_LINE)
         is_known = execution.has_output_size
         size += min(execution.output_size, _OUTPUT_BYTES_PER_LINE) if is_known else _OUTPUT_BYTES_PER_LINE
         if size >= _OUTPUT_BYTES_PER_READ or len(keys) >= _RECORDS_PER_READ:

@@ -1,25 +1,24 @@
-"""Represents each write to a history in a database as a value. Each change is applied in one transaction.
+"""Represents each write to a history in a database as a value. Each change is applied in one transaction, once
+`prepare` has made it small enough for that.
 
 A change has the same effect on every database with the same contents, because it reads no clock and no settings. So
 servers that each keep a copy of the history replicate it by sending these values. Their tags and fields must not
 change."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from itertools import batched
 
 import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
-from dkronpy.core.model.runs.files import archive_key
+from dkronpy.core.model.runs.files import archive_key, has_lost_files
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history.output import MAX_OUTPUT_LIMIT_BYTES, replace_output, store_chunks
+from dkronpy.storage.history import bulk
+from dkronpy.storage.history.output import replace_output, store_chunks
 from dkronpy.storage.history.recording import merge_neighbours, remove_executions, write_executions
+from dkronpy.storage.history.rules import MAX_INT64
 from dkronpy.storage.history.tables import Tables
-
-_PIECES_PER_COPY = 16
-"""A long output or an archive of files must not be in memory at once."""
 
 
 class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
@@ -32,6 +31,13 @@ class WriteRuns(msgspec.Struct, frozen=True, tag="runs"):
     async def apply(self, tables: Tables) -> None:
         await store_chunks(tables, self.chunks, self.limits.__getitem__)
         await write_executions(tables, self.executions)
+        for key in await self.locate_lost_files(tables):
+            await tables.trim(key, 0, MAX_INT64)
+
+    async def locate_lost_files(self, tables: Tables) -> list[ExecutionKey]:
+        """Return where the parts of killed or refused uploads are."""
+        archives = [archive_key(one.key) for one in self.executions if one.error and has_lost_files(one)]
+        return await tables.locate(archives) if archives else []
 
 
 class ReplaceOutput(msgspec.Struct, frozen=True, tag="replace_output"):
@@ -87,12 +93,7 @@ class MoveRuns(msgspec.Struct, frozen=True, tag="move"):
     job: str
 
     async def apply(self, tables: Tables) -> None:
-        for key, last in (await tables.last_extents([*self.keys, *map(archive_key, self.keys)])).items():
-            extents = await tables.extents(key, 0, last.end)
-            for batch in batched(extents, _PIECES_PER_COPY, strict=False):
-                pieces = await tables.pieces(key, batch[0].start, batch[-1].end)
-                chunks = [OutputChunk(*key.with_job(self.job), *piece) for piece in pieces]
-                await store_chunks(tables, chunks, lambda _: MAX_OUTPUT_LIMIT_BYTES)
+        await bulk.move_all(await tables.locate_contents(self.keys), self.job, tables)
         moved = [
             msgspec.structs.replace(one, job=self.job) for one in (await tables.get_executions(self.keys)).values()
         ]
@@ -173,5 +174,29 @@ ApplyChanges = Callable[[Sequence[HistoryChange]], Awaitable[Sequence[int | None
 """A function that applies changes in order, and returns their results once they are durable."""
 
 
-async def apply_all(changes: Sequence[HistoryChange], tables: Tables) -> list[int | None]:
-    return [await change.apply(tables) for change in changes]
+async def prepare(changes: Sequence[HistoryChange], tables: Tables) -> bool:
+    """Delete or move a part of the output and files that are too large for the transaction of these changes, and return
+    whether there was any. Then commit, and call this again. It changes no record, so replicas still agree on those."""
+    for change in changes:
+        match change:
+            case MoveRuns(keys, job):
+                await tables.reassign([*map(archive_key, keys)], job)
+                if await bulk.move_some(await tables.locate_contents(keys), job, tables):
+                    return True
+                continue
+            case WriteRuns():
+                doomed = await change.locate_lost_files(tables)
+            case RemoveRuns(keys):
+                doomed = await tables.locate_contents(keys)
+            case DeleteRuns(job, until, limit):  # `History.delete` sends two of them together.
+                doomed = await tables.locate_contents(await tables.oldest_keys(job, None, until, 2 * limit))
+            case _:
+                continue
+        if await bulk.delete_some(doomed, tables):
+            return True
+    return False
+
+
+async def apply_all(changes: Sequence[HistoryChange], tables: Tables) -> list[int | None] | None:
+    """Return the results of the changes, or None if they need another transaction."""
+    return None if await prepare(changes, tables) else [await change.apply(tables) for change in changes]

@@ -196,11 +196,17 @@ class DayCount:
 
 @dataclass(frozen=True, slots=True)
 class HistorySpace:
-    """The bytes that the contents of a history's file take, and those of its disk."""
+    """The bytes that the contents of a history's file take, those of its disk, and how many more it can write."""
 
     used: int
     disk_free: int
     disk_size: int
+    writable: int
+
+    @property
+    def spare(self) -> int:
+        """How many unused bytes the file keeps, so that it still takes writes when the disk is full."""
+        return min(self.used // 10, 16 << 20)
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,6 +249,17 @@ RetentionByJob = Mapping[str, RetentionPolicy]
 NO_OVERRIDES: Final[RetentionByJob] = MappingProxyType({})
 
 
+class Pins:
+    """Names the runs whose files are still needed, which no limit deletes. This base class names none."""
+
+    def run_ids(self, job: str) -> Collection[int]:
+        return ()
+
+    def holds(self, archive: ExecutionKey) -> bool:
+        """Return whether the pieces under an archive's key belong to such a run, or are still arriving."""
+        return False
+
+
 class History(ABC):
     """A history. Safe for concurrent use by the tasks of one event loop."""
 
@@ -259,8 +276,13 @@ class History(ABC):
     keeps_files = False
     """Whether this backend takes the archives of `core/model/runs/files.py` as chunks of output."""
 
+    pins = Pins()
+
     copies = 0
     """How often a copy from another server has replaced the contents."""
+
+    notices_all_writes = False
+    """Whether no other server writes without a call to those who `listen`."""
 
     has_local_index = False
     """Whether each server maintains its own text search index. Otherwise the leader maintains the only index."""
@@ -398,7 +420,7 @@ class History(ABC):
 
     async def drop_oldest_output(self, job: str, size: int, *, finished_only: bool = False) -> int:
         """Replace the job's oldest outputs by a note until `size` bytes are gone, and return their bytes. The records
-        stay. A replicated history only changes this server's copy."""
+        and the pinned files stay. A replicated history only changes this server's copy."""
         return 0
 
     async def measure_space(self) -> HistorySpace | None:
@@ -407,6 +429,10 @@ class History(ABC):
 
     async def give_space_back(self) -> None:
         """Shrink this server's file if much of it is unused, or if its disk is nearly full."""
+        return
+
+    async def finish_moves(self) -> None:
+        """Do what `move` has left for later in this server's file. Nothing waits for that."""
         return
 
     async def rebuild_if_old(self) -> None:

@@ -13,10 +13,10 @@ import msgspec
 
 from dkronpy.core.model.auth.audit import AuditEvent
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk
-from dkronpy.core.model.runs.files import archive_key, is_archive_key
+from dkronpy.core.model.runs.files import is_archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
-from dkronpy.storage.history import changes
+from dkronpy.storage.history import bulk, changes
 from dkronpy.storage.history.contract import (
     NO_OVERRIDES,
     AuditEventWithId,
@@ -39,14 +39,14 @@ from dkronpy.storage.history.contract import (
 from dkronpy.storage.history.output import (
     MAX_OUTPUT_LIMIT_BYTES,
     REPLACEMENT_SHIFT_BYTES,
-    limit_of,
+    read_archive_range,
     read_output,
     read_tails,
     replacement_shift,
 )
 from dkronpy.storage.history.pruning import Pruner, TransactionRunner
 from dkronpy.storage.history.rules import MAX_INT64, count_by_day, newest_first, recent_dates, time_range_of_days
-from dkronpy.storage.history.tables import IndexProgress, Tables, Work
+from dkronpy.storage.history.tables import Extent, IndexProgress, Tables, Work
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.tasks import translate_spurious_cancel
 
@@ -173,29 +173,27 @@ class DatabaseAuditLog(AuditLog):
 _EXECUTIONS_PER_TRANSACTION = 200
 """The number of executions that one transaction deletes or rewrites. It is small so that other writes get a turn."""
 _EXECUTIONS_PER_MOVE = 25
-"""Moving an execution also copies its output."""
 _MAX_JOINT_DELETIONS = 2500
 """If the jobs have this many executions in total, they are deleted separately instead of reading all their keys."""
 _SCANNED_PER_PAGE = 2000
 _MAX_JOBS_PER_PAGE = 200
 _DROPPED_BYTES_PER_TRANSACTION = 2_000_000
-"""Some builds of SQLite overwrite what they delete, for which the write-ahead log needs room on a nearly full disk."""
 _DROPPED_NOTE = b"dkron: this output was dropped, because the history reached retention-total or its disk was full\n"
 
 
-async def _drop_outputs(keys: Sequence[ExecutionKey], tables: Tables) -> None:
+async def _drop_outputs(lasts: Mapping[ExecutionKey, Extent], tables: Tables) -> None:
     """Replace outputs as `replace_output` does, but delete first: there may be no room for the note before that."""
-    for key, last in (await tables.last_extents(keys)).items():
-        await tables.trim(key, 0, last.end)
+    for key, last in lasts.items():
+        await tables.trim(key, 0, MAX_INT64)
         start = REPLACEMENT_SHIFT_BYTES + last.end - replacement_shift(last.end)
         await tables.insert_pieces([(key, start, _DROPPED_NOTE)])
 
 
 async def _of_finished(outputs: Sequence[tuple[ExecutionKey, int]], tables: Tables) -> list[tuple[ExecutionKey, int]]:
-    """Return those of the outputs and archives whose executions have ended."""
-    executions = await tables.get_executions({archive_key(key) if is_archive_key(key) else key for key, _ in outputs})
+    """Leave out the outputs of executions that have not ended. Their archives are pinned."""
+    executions = await tables.get_executions([key for key, _ in outputs if not is_archive_key(key)])
     ended = {key for key, execution in executions.items() if execution.state.is_final}
-    return [(key, size) for key, size in outputs if key in ended or archive_key(key) in ended]
+    return [(key, size) for key, size in outputs if key in ended or is_archive_key(key)]
 
 
 async def _find_records(jobs: Sequence[str], tables: Tables) -> tuple[list[ExecutionKey], list[str]]:
@@ -226,7 +224,7 @@ class DatabaseHistory(History):
 
     def __init__(self, output_limit: OutputLimit) -> None:
         self._output_limit = output_limit
-        self._pruner = Pruner(self._read_for_pruning, self._apply_changes)
+        self._pruner = Pruner(self._read_for_pruning, self._apply_changes, lambda job: self.pins.run_ids(job))
         self._index_progress = IndexProgress()
         self.audit_log = DatabaseAuditLog(self._read, self._apply_changes)
 
@@ -255,7 +253,9 @@ class DatabaseHistory(History):
 
     async def _apply_changes(self, batch: Sequence[changes.HistoryChange]) -> Sequence[int | None]:
         """Implement `ApplyChanges`."""
-        return await self._write(partial(changes.apply_all, batch))
+        while (results := await self._write(partial(changes.apply_all, batch))) is None:
+            pass
+        return results
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._submit_write(executions, chunks)
@@ -306,9 +306,9 @@ class DatabaseHistory(History):
         self, job: str, run_id: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
     ) -> StoredOutput:
         key = ExecutionKey(job, run_id, attempt, node)
-        return await self._read(
-            lambda tables: read_output(tables, key, offset, limit, limit_of(key, self.output_limit))
-        )
+        if is_archive_key(key):
+            return await self._read(lambda tables: read_archive_range(tables, key, offset, limit))
+        return await self._read(lambda tables: read_output(tables, key, offset, limit, self.output_limit(job)))
 
     async def read_tails(self, keys: Collection[ExecutionKey], *, tail: int) -> dict[ExecutionKey, StoredOutput]:
         lengths = {key: min(tail, self.output_limit(key.job)) for key in keys}
@@ -389,13 +389,20 @@ class DatabaseHistory(History):
             keys: list[ExecutionKey] = []
             stop = min(size, dropped + _DROPPED_BYTES_PER_TRANSACTION)
             for key, stored in await self._read(partial(_of_finished, outputs)) if finished_only else outputs:
-                if dropped < stop:
+                if dropped < stop and not (is_archive_key(key) and self.pins.holds(key)):
                     keys.append(key)
                     dropped += stored
             if keys:
-                await self._write(partial(_drop_outputs, keys))
+                lasts = await self._read(methodcaller("last_extents", keys))
+                while await self._write(partial(bulk.delete_some, keys)):
+                    pass
+                await self._write(partial(_drop_outputs, lasts))
             since = keys[-1][1] if keys else outputs[-1][0][1] + 1
         return dropped
+
+    async def finish_moves(self) -> None:
+        while await self._read(methodcaller("has_unfinished_moves")):
+            await self._write(methodcaller("continue_moves"))
 
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         if statistics:

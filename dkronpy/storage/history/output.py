@@ -175,6 +175,16 @@ async def read_output(tables: Tables, key: ExecutionKey, offset: int, length: in
     return remove_shift(StoredOutput(start, data, size))
 
 
+async def read_archive_range(tables: Tables, key: ExecutionKey, offset: int, length: int) -> StoredOutput:
+    """Like `read_output`, for an archive. Its pieces may be under several keys, where they may overlap."""
+    lasts = await tables.last_extents(await tables.locate([key]))
+    size = max((last.end for last in lasts.values()), default=0)
+    if replacement_shift(size):  # It has been dropped.
+        return StoredOutput(0, b"", 0)
+    pieces = sorted([piece for stored in lasts for piece in await tables.pieces(stored, offset, offset + length)])
+    return StoredOutput(*next(iter(join_pieces(pieces, offset, offset + length)), (offset, b"")), size)
+
+
 async def read_tails(tables: Tables, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, StoredOutput]:
     """Return the last stored bytes of each output, as many as `lengths` says, or fewer if there is a gap among them."""
     if not lengths:
@@ -215,8 +225,8 @@ def join_pieces(pieces: Sequence[Piece], begin: int, end: int) -> list[Piece]:
     segments: list[tuple[int, list[bytes]]] = []
     previous_end: int | None = None
     for first, piece in pieces:
-        start = max(first, begin)
-        data = piece[max(begin - first, 0) : max(end - first, 0)]
+        start = max(first, begin, previous_end or 0)
+        data = piece[start - first : max(end - first, 0)]
         if not data:
             continue
         if start == previous_end:

@@ -6,14 +6,14 @@ jobs are running, each one is only checked after several runs."""
 
 import heapq
 from collections import OrderedDict
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
 
 from dkronpy.core.model.runs.cut_output import head_bytes
 from dkronpy.core.model.runs.execution import ExecutionKey
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.storage.history.changes import ApplyChanges, HistoryChange, MergeFires, RemoveRuns
 from dkronpy.storage.history.contract import NO_OVERRIDES, RetentionByJob, RetentionPolicy
 from dkronpy.storage.history.rules import RAN_STATES, age_limits, count_limits
@@ -24,6 +24,7 @@ MAX_UNCHECKED_EXECUTIONS: Final = 20
 EARLY_CHECKS_PER_ROUND: Final = 200
 """A round also checks this many jobs with fewer new executions, those that have waited longest."""
 _MAX_JOBS_PER_READ: Final = 100
+_PINNED_RECHECK_NS: Final = 5 * SECOND
 _MAX_EXECUTIONS_BETWEEN_CALLS: Final = 200_000
 """More show that another server prunes. This one then stops collecting the names of jobs, which would pile up."""
 
@@ -38,7 +39,9 @@ class Pruner:
     """Checks each job once, and after that only jobs that have new executions, a new policy, or an execution that has
     become too old. A round lasts until `prune` returns False. Only one task at a time may call that method."""
 
-    def __init__(self, read: TransactionRunner, change: ApplyChanges) -> None:
+    def __init__(self, read: TransactionRunner, change: ApplyChanges, pinned: Callable[[str], Collection[int]]) -> None:
+        self._pinned = pinned
+        """Returns the ids of a job's runs that must stay."""
         self._read = read
         self._change = change
         self._unchecked: dict[str, int] = {}
@@ -141,7 +144,8 @@ class Pruner:
             self._unchecked.pop(job, None)
         unfinished = dict.fromkeys(policies)
         try:
-            found = await self._read(partial(_find_surplus_of_jobs, policies, now, budget))
+            pinned = {job: frozenset(run_ids) for job in policies if (run_ids := self._pinned(job))}
+            found = await self._read(partial(_find_surplus_of_jobs, policies, pinned, now, budget))
             if changes := _to_changes(found):
                 await self._change(changes)
         except Exception:
@@ -201,12 +205,16 @@ async def _list_jobs(after: str, number: int, tables: Tables) -> list[str]:
     return jobs
 
 
-async def _find_surplus_of_jobs(policies: RetentionByJob, now: TimeNs, budget: int, tables: Tables) -> list[_Surplus]:
+async def _find_surplus_of_jobs(
+    policies: RetentionByJob, pinned: Mapping[str, Collection[int]], now: TimeNs, budget: int, tables: Tables
+) -> list[_Surplus]:
     """Check one job after the other, until the budget is used up."""
     merge_limits = await tables.merge_limits(policies)
     found: list[_Surplus] = []
     for job, policy in policies.items():
-        found.append(await _find_surplus(tables, job, policy, merge_limits.get(job, -1), now, budget))
+        found.append(
+            await _find_surplus(tables, job, policy, merge_limits.get(job, -1), pinned.get(job, ()), now, budget)
+        )
         budget -= found[-1].cost
         if budget <= 0:
             break
@@ -214,25 +222,46 @@ async def _find_surplus_of_jobs(policies: RetentionByJob, now: TimeNs, budget: i
 
 
 async def _find_surplus(
-    tables: Tables, job: str, policy: RetentionPolicy, merge_limit: int, now: TimeNs, limit: int
+    tables: Tables,
+    job: str,
+    policy: RetentionPolicy,
+    merge_limit: int,
+    pinned: Collection[int],
+    now: TimeNs,
+    limit: int,
 ) -> _Surplus:
     """Find up to `limit` records. The limits apply in the order age, count, size, each to what the others have left."""
+    spared: list[ExecutionKey] = []
+
+    async def without_pinned(find: Callable[[int], Awaitable[list[ExecutionKey]]]) -> list[ExecutionKey]:
+        asked = limit
+        while True:
+            found = await find(asked)
+            free = [key for key in found if key.run_id not in pinned]
+            if len(free) >= limit or len(found) < asked:
+                spared.extend(key for key in found if key.run_id in pinned)
+                return free
+            asked *= 2
+
     ages = [(age, states) for age, states in age_limits(policy) if age is not None]
-    keys = [key for age, states in ages for key in await tables.keys_ended_before(job, states, now - age, limit)]
+    keys: list[ExecutionKey] = []
+    for age, states in ages:
+        keys += await without_pinned(partial(tables.keys_ended_before, job, states, now - age))
     if keys:
         return _Surplus(job, keys[:limit])
     for count, counted, deleted in count_limits(policy):
         if (run_id := await tables.nth_run_id(job, counted, count)) is not None:
-            keys += await tables.oldest_keys(job, deleted, run_id, limit)
+            keys += await without_pinned(partial(tables.oldest_keys, job, deleted, run_id))
     if policy.size is not None:
         if keys:
             return _Surplus(job, keys[:limit])
         kept_bytes = policy.output + head_bytes(policy.output)
         if (run_id := await tables.newest_run_over_size(job, policy.size, kept_bytes)) is not None:
-            keys = await tables.oldest_keys(job, RAN_STATES, run_id, limit)
+            keys = await without_pinned(partial(tables.oldest_keys, job, RAN_STATES, run_id))
     unmerged = await tables.unmerged_run_ids(job, merge_limit)
     run_ids = unmerged[: max(len(unmerged) - policy.count, 0)]
     if len(keys) + len(run_ids) >= limit:
         return _Surplus(job, keys[:limit], run_ids[: max(limit - len(keys), 0)])
     ends = [first + age for age, states in ages if (first := await tables.first_end(job, states)) is not None]
-    return _Surplus(job, keys, run_ids, is_complete=True, next_expiry=min(ends, default=None))
+    next_expiry = now + _PINNED_RECHECK_NS if spared else min(ends, default=None)  # Nothing tells when a pin goes.
+    return _Surplus(job, keys, run_ids, is_complete=True, next_expiry=next_expiry)

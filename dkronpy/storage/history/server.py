@@ -5,12 +5,14 @@ import logging
 from abc import abstractmethod
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from functools import partial
 from ssl import SSLContext
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, OutputChunk
+from dkronpy.storage.history.changes import apply_all
 from dkronpy.storage.history.contract import HistoryError, OutputLimit
 from dkronpy.storage.history.database import DatabaseHistory, HistoryWriteQueue
 from dkronpy.storage.history.tables import Tables, Work
@@ -226,4 +228,6 @@ class ServerHistory[C](DatabaseHistory):
         await self._write_queue.write(executions, chunks)
 
     async def _record_all(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await self._run_with_retry(self._build_write(executions, chunks).apply, writing=True)
+        work = partial(apply_all, [self._build_write(executions, chunks)])
+        while await self._run_with_retry(work, writing=True) is None:
+            pass

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, 
 from typing import Any, Final, NamedTuple
 
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
+from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import SCAN_PAGE_EXECUTIONS, AuditLog, DayCount, ExecutionQuery, PagePosition
@@ -142,6 +143,31 @@ class Tables(ABC):
     @abstractmethod
     async def trim(self, key: ExecutionKey, begin: int, end: int) -> None:
         """Delete the pieces that lie wholly within [begin, end)."""
+
+    async def rekey(self, key: ExecutionKey, job: str, begin: int, end: int) -> bool:
+        """Give the pieces that begin within [begin, end) to a job that has none there, if this database can do that
+        without reading them. Return whether it can."""
+        return False
+
+    async def reassign(self, archives: Collection[ExecutionKey], job: str) -> None:
+        """Give whole archives to another job, if this database can leave their pieces where they are."""
+        return
+
+    async def locate(self, archives: Collection[ExecutionKey]) -> list[ExecutionKey]:
+        """Return the keys under which the pieces of these archives are stored. They only differ after `reassign`."""
+        return list(archives)
+
+    async def locate_contents(self, executions: Collection[ExecutionKey]) -> list[ExecutionKey]:
+        """Return the keys under which the outputs and archives of these executions are stored."""
+        return [*executions, *await self.locate([*map(archive_key, executions)])]
+
+    async def has_unfinished_moves(self) -> bool:
+        """Return whether pieces have yet to follow their archive after `reassign`."""
+        return False
+
+    async def continue_moves(self) -> None:
+        """Let a few of those pieces follow."""
+        return
 
     @abstractmethod
     async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:

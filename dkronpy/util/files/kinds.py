@@ -3,7 +3,7 @@
 import re
 import zlib
 from codecs import BOM_UTF8
-from compression import zstd
+from contextlib import suppress
 from typing import Any, Final, cast
 
 GZIP_MAGIC: Final = b"\x1f\x8b"
@@ -75,7 +75,10 @@ def is_backup_start(head: bytes) -> bool:
         if head.startswith(GZIP_MAGIC):
             head = zlib.decompressobj(wbits=31).decompress(head, len(BACKUP_PREFIX))
         elif head.startswith(ZSTD_MAGIC):
-            head = zstd.ZstdDecompressor().decompress(head, len(BACKUP_PREFIX))
-    except zlib.error, zstd.ZstdError:
+            from compression import zstd  # Only backups need a Python that has it.
+
+            with suppress(zstd.ZstdError):
+                head = zstd.ZstdDecompressor().decompress(head, len(BACKUP_PREFIX))
+    except zlib.error:
         return False
     return head.removeprefix(BOM_UTF8).startswith(BACKUP_PREFIX)

@@ -18,7 +18,7 @@ import msgspec
 from dkronpy.cluster.replication.history.entries import BatchPart, ResolvedEntry, decode_batch, decode_part, digest
 from dkronpy.cluster.replication.history.log import START_POSITION, LogPosition
 from dkronpy.core.model.runs.execution import ExecutionKey
-from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns
+from dkronpy.storage.history.changes import HistoryChange, RewriteFires, WriteRuns, prepare
 from dkronpy.storage.history.contract import HistoryDamagedError, HistoryError, HistoryRejectedError
 from dkronpy.storage.history.sqlite.database import FrozenFile, SqliteDatabase, inspect
 from dkronpy.storage.history.sqlite.history import on_connection
@@ -122,11 +122,15 @@ class ReplicaFile:
         await self._database.write(_drop_tables)
 
     async def apply(self, entries: Sequence[ResolvedEntry]) -> tuple[LogPosition, list[AppliedPart]]:
-        """Apply the entries that the file lacks, in one transaction. Return its position and the new parts."""
-        position, parts = await self._database.write(partial(_apply, entries), is_portable=True)
-        for part in parts:
-            self._on_applied(part)
-        return position, parts
+        """Apply the entries that the file lacks, usually in one transaction. Return its position and the new parts."""
+        applied: list[AppliedPart] = []
+        while True:
+            position, parts = await self._database.write(partial(_apply, entries), is_portable=True)
+            for part in parts:
+                self._on_applied(part)
+            applied += parts
+            if position.number >= entries[-1][0]:
+                return position, applied
 
     def freeze(self) -> AbstractAsyncContextManager[FrozenFile[ReplicaState | None]]:
         """Return a context manager in which the file's bytes can be read without changing."""
@@ -238,24 +242,33 @@ def _drop_tables(connection: Connection) -> None:
 def _apply(entries: Sequence[ResolvedEntry], connection: Connection) -> tuple[LogPosition, list[AppliedPart]]:
     position = LogPosition(*connection.execute("SELECT number, size FROM log_place").fetchone())
     applied: list[AppliedPart] = []
+    last_entry = b""
     for number, entry, content in entries:
         if number > position.number:
-            applied.append(_apply_part(connection, decode_part(content)))
-            position = LogPosition(number, position.after(entry).size)
+            if (part := _apply_part(connection, decode_part(content))) is None:
+                break
+            applied.append(part)
+            position, last_entry = LogPosition(number, position.after(entry).size), entry
     connection.execute("UPDATE log_place SET number = ?, size = ?", (position.number, position.size))
     if applied:
         connection.execute(f"CREATE TABLE IF NOT EXISTS log_last ({_REPLICATION_TABLES['log_last']})")
-        last = position.number, position.size, digest(entries[-1][1])
+        last = position.number, position.size, digest(last_entry)
         connection.execute("REPLACE INTO log_last (rowid, number, size, digest) VALUES (1, ?, ?, ?)", last)
     return position, applied
 
 
-def _apply_part(connection: Connection, part: BatchPart) -> AppliedPart:
+def _apply_part(connection: Connection, part: BatchPart) -> AppliedPart | None:
+    """Return None if the part needs another transaction."""
     data = _assemble_batch(connection, part)
+    changes = [] if data is None else decode_batch(data)
+    if _prepare(connection, changes):
+        return None
+    if 0 < part.index == part.count - 1:
+        connection.execute("DELETE FROM log_part WHERE server = ?", (part.server,))
     results: list[ChangeResult] = []
     jobs: list[str] = []
     keys: set[ExecutionKey] = set()
-    for change in [] if data is None else decode_batch(data):
+    for change in changes:
         results.append(_apply_change(connection, change))
         if isinstance(change, RewriteFires):
             jobs.append(change.job)
@@ -275,8 +288,14 @@ def _assemble_batch(connection: Connection, part: BatchPart) -> bytes | None:
         connection.execute("REPLACE INTO log_part VALUES (?, ?, ?, ?)", row)
         return None
     rows = connection.execute("SELECT data FROM log_part WHERE server = ? ORDER BY part", (part.server,)).fetchall()
-    connection.execute("DELETE FROM log_part WHERE server = ?", (part.server,))
     return b"".join([*(data for (data,) in rows), part.data]) if len(rows) == part.index else None
+
+
+def _prepare(connection: Connection, changes: Sequence[HistoryChange]) -> bool:
+    try:
+        return on_connection(partial(prepare, changes))(connection)
+    except _INVALID_CHANGE_ERRORS:  # `_apply_change` rejects it.
+        return False
 
 
 def _apply_change(connection: Connection, change: HistoryChange) -> ChangeResult:

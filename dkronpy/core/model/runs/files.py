@@ -15,7 +15,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionKey
+from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionKey, ParentRun
 from dkronpy.core.model.runs.parent_variables import find_parent_variables
 
 RETURN_FILES_VARIABLE: Final = "RETURN_FILES_DIR"
@@ -83,12 +83,17 @@ def list_parent_archives(execution: Execution) -> tuple[tuple[str, Archive], ...
     """Return the archives that the runs which have started this one have left or passed on, each with its job."""
     if execution.origin is None:
         return ()
-    left = ((run.job, archive) for run in execution.origin.parents for archive in run.files)
+    left = list_archives(execution.origin.parents)
     return tuple(dict.fromkeys((*left, *(execution.shared.files if execution.shared else ()))))
 
 
 def needs_parent_files(config: Mapping[str, str]) -> bool:
     return PARENT_FILES_VARIABLE in find_parent_variables(config).needed
+
+
+def list_archives(runs: Sequence[ParentRun]) -> tuple[tuple[str, Archive], ...]:
+    """Return the archives that these runs have left, each with its job."""
+    return tuple((run.job, archive) for run in runs for archive in run.files)
 
 
 def find_file_options(config: Mapping[str, str]) -> list[str]:
@@ -99,6 +104,10 @@ def find_file_options(config: Mapping[str, str]) -> list[str]:
 def describe_loss(reason: object) -> str:
     """Return the error of an execution whose files are not kept. `tells_of_lost_data` recognizes it."""
     return f"{RETURN_FILES_VARIABLE} is not kept: {reason}"
+
+
+def has_lost_files(execution: Execution) -> bool:
+    return not execution.files_size and describe_loss("") in execution.error
 
 
 def check_name(name: str) -> None:

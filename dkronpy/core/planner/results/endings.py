@@ -160,7 +160,7 @@ def _next_attempt(
     scheduler: SchedulerState, run: Run, job: Job | None, failed: Execution, now: TimeNs, *, refused: bool
 ) -> tuple[Execution | None, str]:
     """Return the next attempt after a failed one, or why none follows although the job allows it."""
-    if job is None or failed.success or failed.reason == Reason.OUTSIDE_WINDOW:
+    if job is None or failed.success or failed.reason not in ("", Reason.NO_TARGET):
         return None, ""
     if failed.state is ExecutionState.MISSED and sum(each.attempt == 1 for each in run.executions.values()) > 1:
         return None, ""  # A second execution on one of the other nodes would only hide that this one was left out.

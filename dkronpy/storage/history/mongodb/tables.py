@@ -1,7 +1,9 @@
 """Implements `Tables`, the database operations of a history, on MongoDB collections. `grp` is a run's id.
 
 No transactions are used, because a standalone server has none. Instead, an interrupted write can be repeated: the rules
-for replacing records still hold, and each day's counters remember which writes they include."""
+for replacing records still hold, and each day's counters remember which writes they include.
+
+A piece of output has its job's name in its `_id`, which can't change. So moving it means writing it again."""
 
 import uuid
 from collections import Counter

@@ -8,7 +8,6 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
-from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition
@@ -126,7 +125,7 @@ class SqlTables(Tables):
 
     async def remove(self, keys: Sequence[ExecutionKey]) -> None:
         if keys:
-            await self._sql.delete("output", KEY_COLUMNS, [*keys, *map(archive_key, keys)])
+            await self._sql.delete("output", KEY_COLUMNS, await self.locate_contents(keys))
             await self._sql.delete("execution", KEY_COLUMNS, keys)
             columns = ", ".join(f"external_run.{column}" for column in KEY_COLUMNS)
             if external := await self._look_up(columns, "external_run", KEY_COLUMNS, keys):
@@ -269,6 +268,11 @@ class SqlTables(Tables):
     async def trim(self, key: ExecutionKey, begin: int, end: int) -> None:
         within = "start >= :begin AND start < :stop AND start + length(data) <= :stop"
         await self._fetch_for(key, f"DELETE FROM output WHERE {_IS_KEY_SQL} AND {within}", begin=begin, stop=end)
+
+    async def rekey(self, key: ExecutionKey, job: str, begin: int, end: int) -> bool:
+        statement = f"UPDATE output SET job = :target WHERE {_IS_KEY_SQL} AND start >= :begin AND start < :stop"
+        await self._fetch_for(key, statement, target=job, begin=begin, stop=end)
+        return True
 
     async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:
         columns = "output.job, output.grp, output.attempt, output.node, start, data"

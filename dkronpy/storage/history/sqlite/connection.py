@@ -26,6 +26,7 @@ _SMALL_WAL_BYTES = 4 << 20
 _LAST_BYTES = 16 << 20
 """The file never grows into this much of a disk, so that the store can still take the edit that shortens it."""
 _MAX_PAGES = (1 << 30) - 1
+_READERS_TIMEOUT_MS = 100
 _DISK_FULL_CODES = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
 _CORRUPTION_CODES = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
 
@@ -48,6 +49,8 @@ def connect(path: Path) -> sqlite3.Connection:
         connection.close()
         raise
     connection.execute(f"PRAGMA journal_size_limit = {_WAL_SIZE_LIMIT_BYTES}")
+    # Some builds overwrite all that they delete, for which the write-ahead log would need as much room again.
+    connection.execute("PRAGMA secure_delete = FAST")
     # Python searches long texts several times as fast as SQLite's `instr`.
     connection.create_function("contains", 2, operator.contains, deterministic=True)
     connection.create_function("contains_any_case", 2, contains_any_case, deterministic=True)
@@ -70,6 +73,8 @@ def migrate(connection: sqlite3.Connection, path: Path) -> None:
     if not objects:
         connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
     connection.execute("PRAGMA journal_mode = WAL")
+    if _measure_log(path) > _SMALL_WAL_BYTES:  # A server that was killed may have left a log that fills the disk.
+        _shrink_log(connection, path)
     for number, script in enumerate(schema.MIGRATIONS[version:], version + 1):
         set_version = f"PRAGMA application_id = {schema.APPLICATION_ID}; PRAGMA user_version = {number};"
         connection.executescript(f"BEGIN IMMEDIATE; {script} {set_version} COMMIT;")
@@ -78,28 +83,59 @@ def migrate(connection: sqlite3.Connection, path: Path) -> None:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
 
 
+def measure_growth(disk_free: int, disk_size: int) -> int:
+    """Return by how much the file may grow in one transaction. A new page is first in the write-ahead log, too."""
+    return max(disk_free - min(reserved_bytes(disk_size) // 2, _LAST_BYTES), 0) // 2
+
+
 def commit_batch(connection: sqlite3.Connection, path: Path, batch: Sequence[ConnectionWork]) -> list[WorkOutcome]:
     """Do `batch` in one transaction. After an error, retry each item alone, so that only a faulty one fails."""
     try:
         disk = shutil.disk_usage(path)
+        size = path.stat().st_size
     except OSError:  # `check_in_place` reports a file that was removed.
         return _commit(connection, path, batch)
-    if disk.free >= MAX_RESERVED_BYTES:
-        return _commit(connection, path, batch)
-    may_grow = disk.free >= min(reserved_bytes(disk.total) // 2, _LAST_BYTES)
-    outcomes = _commit(connection, path, batch if may_grow else [partial(_without_growth, work) for work in batch])
-    try:
-        # SQLite only reuses the write-ahead log once it is large. On a nearly full disk, it would take the store's last
-        # room before that, and then not even a deletion could be written.
-        connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchall()
-        connection.execute(f"PRAGMA journal_size_limit = {_SMALL_WAL_BYTES}").fetchall()
-    except sqlite3.Error as error:  # The outcomes stand.
-        log.debug("the history %s can't be checkpointed: %s", path, error)
+    is_low = disk.free < MAX_RESERVED_BYTES
+    growth = measure_growth(disk.free, disk.total)
+    if not growth and _measure_log(path) > _LAST_BYTES:  # A long read keeps the log from being reused.
+        message = f"the history {path} failed: its write-ahead log has no room; free some space on its disk"
+        outcomes: list[WorkOutcome] = [(None, HistoryFullError(message)) for _ in batch]
+    else:
+        limited = [partial(_within_size, size + growth, work) for work in batch] if is_low else batch
+        outcomes = _commit(connection, path, limited)
+    if is_low or any(error for _, error in outcomes):
+        _shrink_log(connection, path)
     return outcomes
 
 
-def _without_growth(work: ConnectionWork, connection: sqlite3.Connection) -> Any:
-    connection.execute("PRAGMA max_page_count = 1").fetchall()  # SQLite raises it to the current size.
+def _shrink_log(connection: sqlite3.Connection, path: Path) -> None:
+    """Keep the write-ahead log small, as far as readers allow. SQLite only reuses it once it is large, and keeps its
+    size after a failed write. It would take the store's last room. A little stays, for deletions on a full disk."""
+    try:
+        connection.execute(f"PRAGMA journal_size_limit = {_SMALL_WAL_BYTES}").fetchall()
+        _, frames, moved = connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+        if frames == moved and _measure_log(path) > _SMALL_WAL_BYTES:
+            (timeout,) = connection.execute("PRAGMA busy_timeout").fetchone()
+            connection.execute(f"PRAGMA busy_timeout = {_READERS_TIMEOUT_MS}").fetchall()
+            try:
+                connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
+            finally:
+                connection.execute(f"PRAGMA busy_timeout = {timeout}").fetchall()
+    except sqlite3.Error as error:  # What was committed stands.
+        log.debug("the history %s can't be checkpointed: %s", path, error)
+
+
+def _measure_log(path: Path) -> int:
+    try:
+        return os.stat(f"{path.resolve()}-wal").st_size
+    except FileNotFoundError:
+        return 0
+
+
+def _within_size(size: int, work: ConnectionWork, connection: sqlite3.Connection) -> Any:
+    (page_size,) = connection.execute("PRAGMA page_size").fetchone()
+    # SQLite raises the limit to the current size, which includes the pages that are only in the log so far.
+    connection.execute(f"PRAGMA max_page_count = {max(size // page_size, 1)}").fetchall()
     try:
         return work(connection)
     finally:

@@ -23,11 +23,11 @@ from dkronpy.storage.history.contract import (
 from dkronpy.storage.history.database import DatabaseHistory
 from dkronpy.storage.history.options import HistoryOptions
 from dkronpy.storage.history.rules import MAX_INT64
-from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.storage.history.sqlite import schema
-from dkronpy.storage.history.sqlite.connection import history_error
+from dkronpy.storage.history.sqlite.connection import history_error, measure_growth
 from dkronpy.storage.history.sqlite.database import SqliteDatabase
+from dkronpy.storage.history.sqlite.moved_archives import TablesWithMovedArchives
 from dkronpy.storage.history.tables import DayChange, Work
 from dkronpy.storage.history.text import Needle
 from dkronpy.util.disk_space import reserved_bytes
@@ -88,7 +88,7 @@ class SqliteConnection(RowByRowConnection):
         return f"{column} IN (SELECT value FROM json_each(:{column}s))", {f"{column}s": texts}
 
 
-class SqliteTables(IndexedTables):
+class SqliteTables(TablesWithMovedArchives):
     """Invalidates blocks of the text search index itself, because a trigger for each execution would be slow."""
 
     words_contain = "contains(data, :text)"
@@ -108,6 +108,8 @@ _FREED_PAGES_PER_TRANSACTION: Final = 250
 
 class SqliteHistory(DatabaseHistory):
     """A history in the file `path`, which is created if needed."""
+
+    notices_all_writes = True
 
     def __init__(self, path: Path, *, output_limit: OutputLimit = keep_whole_output) -> None:
         super().__init__(output_limit)
@@ -142,13 +144,14 @@ class SqliteHistory(DatabaseHistory):
             disk = shutil.disk_usage(self._path)
         except OSError as error:
             raise history_error(self._path, error) from error
-        return HistorySpace((pages - unused) * size, disk.free, disk.total), unused * size, bool(can_shrink)
+        writable = unused * size + measure_growth(disk.free, disk.total)
+        return HistorySpace((pages - unused) * size, disk.free, disk.total, writable), unused * size, bool(can_shrink)
 
     async def give_space_back(self) -> None:
         space, unused, can_shrink = await self._database.read(self._measure)
         is_low = space.disk_free < reserved_bytes(space.disk_size)
-        if can_shrink and unused > (0 if is_low else _MIN_UNUSED_BYTES + space.used * _MAX_UNUSED_SHARE):
-            while await self._database.write(_free_pages, is_portable=True):
+        if can_shrink and unused > (space.spare if is_low else _MIN_UNUSED_BYTES + space.used * _MAX_UNUSED_SHARE):
+            while await self._database.write(partial(_free_pages, space.spare), is_portable=True):
                 pass
             await self._database.checkpoint()
 
@@ -163,11 +166,13 @@ class SqliteHistory(DatabaseHistory):
         log.info("the history %s is converted", self._path)
 
 
-def _free_pages(connection: sqlite3.Connection) -> bool:
-    """Cut some unused pages off the file, and return whether more remain."""
-    (unused,) = connection.execute("PRAGMA freelist_count").fetchone()
-    connection.execute(f"PRAGMA incremental_vacuum({_FREED_PAGES_PER_TRANSACTION})").fetchall()
-    return unused > _FREED_PAGES_PER_TRANSACTION
+def _free_pages(kept_bytes: int, connection: sqlite3.Connection) -> bool:
+    """Cut some of the unused pages beyond `kept_bytes` off the file, and return whether more remain."""
+    query = "SELECT freelist_count - ? / page_size FROM pragma_freelist_count, pragma_page_size"
+    (surplus,) = connection.execute(query, (kept_bytes,)).fetchone()
+    if surplus > 0:
+        connection.execute(f"PRAGMA incremental_vacuum({min(surplus, _FREED_PAGES_PER_TRANSACTION)})").fetchall()
+    return surplus > _FREED_PAGES_PER_TRANSACTION
 
 
 def create(options: HistoryOptions) -> History:

@@ -185,6 +185,17 @@ UNVERSIONED_OBJECTS = {
     CREATE INDEX act_by_who ON act (who, id);
     CREATE INDEX act_by_action ON act (action, id);
     """,
+    "moved_archive": """
+    CREATE TABLE moved_archive (
+        job TEXT NOT NULL,
+        grp INTEGER NOT NULL,
+        attempt INTEGER NOT NULL,
+        node TEXT NOT NULL,
+        owner TEXT NOT NULL,
+        PRIMARY KEY (job, grp, attempt, node)
+    ) WITHOUT ROWID;
+    CREATE INDEX by_owner ON moved_archive (owner, grp, attempt, node);
+    """,
     "output_words": TEXT_INDEX_SQL,
     "runs": RUNS_VIEW_SQL,
 }

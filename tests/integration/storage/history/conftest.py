@@ -12,7 +12,8 @@ import asyncmy
 import asyncpg
 import pytest
 
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, OutputChunk
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, OutputChunk
+from dkronpy.storage.history.contract import Pins
 from dkronpy.storage.history.mongodb.history import MongoHistory
 from dkronpy.storage.history.mysql.history import MysqlHistory, connect_options
 from dkronpy.storage.history.postgresql.history import PostgresHistory
@@ -208,6 +209,13 @@ def make_database(request: pytest.FixtureRequest) -> Iterator[Make]:
         yield opened
 
 
+@pytest.fixture(scope="module", params=[*DATABASES, "replicated"])
+def make_with_files(request: pytest.FixtureRequest) -> Iterator[Make]:
+    """Like `make`, for the histories that keep files."""
+    with making(HISTORIES[request.param]) as opened:
+        yield opened
+
+
 @contextmanager
 def making(make: Callable[[Path, OutputLimit], History]) -> Generator[Make]:
     """Return a factory that opens and closes the histories that `make` returns."""
@@ -249,6 +257,19 @@ async def sqlite(path: Path, **options: OutputLimit) -> AsyncGenerator[SqliteHis
 def path(tmp_path: Path) -> Path:
     """Return the path for an embedded history on disk."""
     return tmp_path / "history.db"
+
+
+class FixedPins(Pins):
+    """Pins the run ids that are given for each job."""
+
+    def __init__(self, **run_ids: list[int]) -> None:
+        self.pinned = run_ids
+
+    def run_ids(self, job: str) -> list[int]:
+        return self.pinned.get(job, [])
+
+    def holds(self, archive: ExecutionKey) -> bool:
+        return archive.run_id in self.run_ids(archive.job)
 
 
 def ran(job: str, group: int, state: ExecutionState = ExecutionState.SUCCESS, **fields: Any) -> Execution:

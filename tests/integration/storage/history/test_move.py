@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.runs.execution import ExecutionState, OutputChunk
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, OutputChunk
 from dkronpy.storage.history.contract import ExecutionQuery, History, RetentionPolicy, StoredOutput
 from dkronpy.storage.history.text import Needle
 from tests.integration.storage.history.conftest import SECOND, T0, idle, ran
@@ -39,7 +39,7 @@ async def test_a_move_adds_to_what_the_new_name_has(history: History) -> None:
     lost, result = ran("a", T0, ExecutionState.LOST), ran("b", T0)
     running = (T0 + SECOND, 1, "n1")
     await history.write([lost, result], [OutputChunk("a", *running, 0, b"one "), OutputChunk("b", *running, 4, b"two")])
-    await history.move([lost.key, ("a", *running)], "b")
+    await history.move([lost.key, ExecutionKey("a", *running)], "b")
     assert (await history.query(ExecutionQuery())).executions == (result,)
     assert (await history.read_output("b", *running)).data == b"one two"
     assert (await history.read_output("a", *running)).size == 0

@@ -2,16 +2,18 @@
 
 import random
 import shutil
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import ExecutionState, OutputChunk
+from dkronpy.core.model.runs.files import archive_key
 from dkronpy.storage.history import total_limit
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryFullError
 from dkronpy.storage.history.total_limit import TotalLimit, find_level
-from tests.integration.storage.history.conftest import T0, piece, ran, sqlite
+from tests.integration.storage.history.conftest import T0, FixedPins, piece, ran, sqlite
 
 if TYPE_CHECKING:
     from tests.integration.storage.history.conftest import Make
@@ -159,9 +161,40 @@ async def test_another_program_that_fills_the_disk_does_not_wipe_the_history(pat
             await limit.check()
         assert len(await kept(history, "a")) > 85
         with pytest.raises(HistoryFullError):  # The last space is the store's.
-            await record(history, "a", range(100, 101), 50_000)
-        assert await history.delete("a", until=T0 + 99) == 100
-        await record(history, "a", range(100, 101), 50_000)
+            await record(history, "a", range(100, 120), 50_000)
+        for number in range(100, 130):  # New output takes the place of old output.
+            await record(history, "a", range(number, number + 1), 50_000)
+            await limit.check()
+            disk.others += disk.usage().free - MB
+        assert len(await kept(history, "a")) > 80
+        await history.move([ran("a", T0 + number).key for number in range(130)], "a-much-longer-name")
+        assert await history.delete("a-much-longer-name", until=T0 + 129) == 130
+
+
+async def test_files_are_refused_if_they_could_not_stay(path: Path, disk: Disk) -> None:
+    async with sqlite(path) as history:
+        history.pins = FixedPins(b=[T0])
+        await record(history, "a", range(100), 50_000)
+        disk.others = disk.usage().free - 9 * MB
+        limit = TotalLimit(history, None)
+        part = partial(OutputChunk, *archive_key(ran("b", T0).key), data=bytes(MB))
+        with pytest.raises(HistoryFullError):
+            await limit.store_files(part(0), 20 * MB)
+        assert len(await kept(history, "a")) == 100
+        for number in range(2):
+            await limit.store_files(part(number * MB), 2 * MB)
+        assert ((await history.measure_outputs())["b"], 30 < len(await kept(history, "a")) < 70) == (2 * MB, True)
+
+
+async def test_a_failed_write_gives_its_room_back(path: Path) -> None:
+    async def write_and_fail(tables) -> None:
+        await tables.insert_pieces([(ran("a", T0).key, 0, bytes(20 * MB))])
+        raise LookupError
+
+    async with sqlite(path) as history:
+        with pytest.raises(LookupError):
+            await history._write(write_and_fail)
+        assert size_of(Path(f"{path}-wal")) < MB
 
 
 async def test_the_write_ahead_log_shrinks_on_a_nearly_full_disk(path: Path, disk: Disk) -> None:
