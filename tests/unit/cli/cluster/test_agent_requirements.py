@@ -1,6 +1,7 @@
 """An agent refuses to start on a system that lacks something, and names the fix."""
 
 import sqlite3
+import subprocess
 import sys
 
 import pytest
@@ -19,6 +20,16 @@ def test_a_python_without_ctypes(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setitem(sys.modules, "ctypes", None)
     with pytest.raises(CommandError, match=r"has no module ctypes .*built with libffi"):
         check()
+
+
+def test_a_python_without_zstd(tmp_path):
+    program = "import sys; sys.modules['_zstd'] = None; from dkronpy.cli.main import main; sys.exit(main())"
+    for command in (["agent", "--server"], ["backup", "file"]):
+        ended = subprocess.run(
+            [sys.executable, "-c", program, *command], cwd=tmp_path, capture_output=True, text=True, check=False
+        )
+        (line,) = ended.stderr.splitlines()
+        assert (ended.returncode, "built with libzstd" in line) == (1, True)
 
 
 def test_a_system_without_all_of_proc(monkeypatch: pytest.MonkeyPatch):

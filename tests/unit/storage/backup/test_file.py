@@ -161,6 +161,16 @@ def test_detects_any_damage(tmp_path: Path) -> None:
             list(read_backup(path))
 
 
+def test_the_frame_has_a_checksum_and_an_endless_line_is_refused(tmp_path: Path) -> None:
+    write(path := tmp_path / "backup")
+    whole = path.read_bytes()
+    with pytest.raises(zstd.ZstdError, match="checksum"):
+        zstd.decompress(whole[:-1] + bytes([whole[-1] ^ 1]))
+    path.write_bytes(zstd.compress(zstd.decompress(whole).splitlines(True)[0]) + zstd.compress(bytes(1 << 20)) * 1500)
+    with pytest.raises(BackupError, match="a line is longer than 64 MB"):
+        list(read_backup(path))
+
+
 def test_reads_a_decompressed_copy(tmp_path: Path) -> None:
     path = tmp_path / "backup"
     write(path)

@@ -16,6 +16,8 @@ from dkronpy.storage.history.sqlite.rebuild import FileRebuild
 from tests.integration.storage.history.conftest import T0, piece, ran, sqlite
 from tests.support.released.releases import RELEASES
 
+OLD_LAYOUT = [release for release in RELEASES if release.name in ("0.1.0", "0.2.0", "0.3.0", "0.4.0")]
+
 
 def unpack(release: Path, folder: Path) -> Path:
     subprocess.run(["tar", "-xzf", release / "data.tar.gz", "-C", folder], check=True)
@@ -24,13 +26,13 @@ def unpack(release: Path, folder: Path) -> Path:
 
 @pytest.fixture
 def old(tmp_path: Path) -> Path:
-    return unpack(max(RELEASES), tmp_path)
+    return unpack(max(OLD_LAYOUT), tmp_path)
 
 
 def contents(path: Path) -> dict[str, object]:
     with closing(sqlite3.connect(path)) as connection:
         names = {name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'")}
-        names = names - {"output_words", "unknown_writer"} | {"runs", "pragma_user_version"}
+        names = names - {"output_words", "moved_archive", "unknown_writer"} | {"runs", "pragma_user_version"}
         connection.text_factory = bytes
         return {name: {*connection.execute(f"SELECT * FROM {name}")} for name in names}
 
@@ -43,7 +45,7 @@ def is_converted(path: Path) -> bool:
     return "WITHOUT ROWID" not in table
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
+@pytest.mark.parametrize("release", OLD_LAYOUT, ids=lambda release: release.name)
 async def test_keeps_everything(release: Path, tmp_path: Path) -> None:
     path = unpack(release, tmp_path)
     async with sqlite(path) as history:
