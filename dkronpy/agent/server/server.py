@@ -223,6 +223,7 @@ class Server:
             mirror=self.mirror,
             catalog=self._storage.catalog,
             history=self._storage.history,
+            history_limit=self._storage.history_limit,
             metrics=context.metrics,
             failure_log=self._failure_log,
             settings=context.settings,

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
+from dkronpy.storage.catalog.pins import MirrorPins
 from dkronpy.storage.catalog.recent_edits import RecentEdits
 from dkronpy.storage.catalog.writers.accounts import RoleWriter, TokenWriter, WebSessionWriter
 from dkronpy.storage.catalog.writers.audit import Archive, ArchivedStore, Auditor
@@ -61,8 +62,10 @@ class Catalog:
     ) -> None:
         self.mirror = mirror
         self.now = now
+        self._history = history
         self.feed = OutputFeed()
         history.listen(self.feed.notify)
+        history.pins = MirrorPins(mirror)
         self.auditor = Auditor(store, mirror, now, archive)
         if archive is not None:
             store = ArchivedStore(store, mirror.keys, archive)
@@ -100,6 +103,8 @@ class Catalog:
         repeat = functools.partial(run_periodically, wait_first=True, retry_on=StoreError)
         async with asyncio.TaskGroup() as group:
             start_critical_task(group, self.auditor.run(), "the audit entries")
+            if not self._history.notices_all_writes:
+                start_critical_task(group, self.feed.poll(self._history), "the output of other servers")
             # Requests only note their credentials' use in memory, which saves a commit for each request.
             for flush, subject in (
                 (self.sessions.uses.flush, "the last use of sessions"),

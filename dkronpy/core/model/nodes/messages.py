@@ -241,8 +241,8 @@ class OutputPart(msgspec.Struct, frozen=True, tag="output", array_like=True):
 
 
 class ArchiveRequest(msgspec.Struct, frozen=True, tag="file", array_like=True):
-    """Store `data` at `offset` in the archive of the execution's files. With a `parent`, which is an item of
-    `Dispatch.parent_files`, read `size` bytes of that archive instead."""
+    """Store `data` at `offset` in the archive of the execution's files. With a `parent`, which
+    `Dispatch.parent_files` has or bundles, read `size` bytes of that archive instead."""
 
     key: ExecutionKey
     offset: int
@@ -250,6 +250,8 @@ class ArchiveRequest(msgspec.Struct, frozen=True, tag="file", array_like=True):
     parent: tuple[str, Archive] | None = None
     size: int = 0
     number: int = 0
+    total: int = 0
+    """The size of the whole archive that is being stored. Release 0.5.0 doesn't send it."""
 
 
 class ArchiveResponse(msgspec.Struct, frozen=True, tag="filed", array_like=True):
