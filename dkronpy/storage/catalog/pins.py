@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionKey, ParentRun
+from dkronpy.core.model.runs.execution import Archive, ChainContext, Execution, ExecutionKey, ParentRun
 from dkronpy.core.model.runs.files import list_archives
 from dkronpy.core.planner.state.rename import follow_renames
 from dkronpy.storage.catalog.mirror import Mirror
@@ -65,10 +65,15 @@ def list_named_archives(job: str, record: _Record) -> Sequence[tuple[str, Archiv
     if origin is None:
         return ()
     kept = [(job, result.archive) for result in origin.kept if result.archive]
-    return [*kept, *_archives_of((*origin.parents, *(origin.chain.side_runs if origin.chain else ())))]
+    return [*kept, *_archives_of(origin.parents), *(_archives_in(origin.chain) if origin.chain else ())]
 
 
 def _archives_of(runs: Sequence[ParentRun]) -> Iterator[tuple[str, Archive]]:
     yield from list_archives(runs)
     for run in runs:
-        yield from _archives_of(run.chain.side_runs)
+        yield from _archives_in(run.chain)
+
+
+def _archives_in(chain: ChainContext) -> Iterator[tuple[str, Archive]]:
+    yield from () if chain.shared is None else chain.shared.files
+    yield from _archives_of(chain.side_runs)
