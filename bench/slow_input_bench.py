@@ -130,6 +130,14 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
     grpc = options("grpc", url="127.0.0.1:1/a.B/C", headers=f"a:{blanks}é")
     rabbitmq = options("rabbitmq", url=f"amqp://127.0.0.1:1/{blanks}!", **{"queue.name": "a"})
     yield "options of executors", [sql, grpc, rabbitmq]
+    value = "{{var: RUN_ID}}"
+    calls = [
+        options("http", method="POST", url="http://127.0.0.1:1/", body=body)
+        for body in (value * 6000, '{"a' + value + '\\"' * 30_000)
+    ]
+    query = options("sql", url="mysql://127.0.0.1:1/a", statement=value + "'" + "\\'" * 30_000)
+    lines = send("PUT /jobs/slow", job(executor_config={"script": "a\n" + "; set -a" * 7000 + NUMBER}))
+    yield "variables and several lines", [*calls, query, lines]
     patterns = (NUMBER + "[a-\uffff]" * 1900, f"(?i){NUMBER}" + "[a-\uffff]" * 40, NUMBER + "[aя1]" * 1900)
     http = [options("http", method="GET", url="http://127.0.0.1:1/", expectBody=pattern) for pattern in patterns]
     yield "regular expressions: compiling", http

@@ -11,7 +11,6 @@ from functools import cached_property
 from itertools import accumulate
 from typing import Any, Final, Self
 
-from dkronpy.core.values.times import spell_day
 from dkronpy.core.values.units import format_approximate_duration, parse_period
 
 # ---- The terminal that standard output is connected to: its size and colours, and how texts fit on it.
@@ -145,6 +144,8 @@ def is_date(text: str) -> bool:
 def parse_user_time(text: str, now: datetime, *, end: bool = False) -> str:
     """Parse a time in one of the forms of `TIME_FORMATS_HELP`, and return it as RFC 3339 in UTC. As the `end` of a
     period, a date includes its whole day. Raises ValueError."""
+    from dkronpy.core.values.times import spell_day  # Most commands don't need it.
+
     stripped = spell_day(text.strip(), now.astimezone().date())
     try:
         if stripped == "now":

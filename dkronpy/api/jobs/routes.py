@@ -329,11 +329,12 @@ class JobRoutes(ContextResource, tag="jobs"):
 
 def _dialect_of(request: Request, data: JsonObject) -> Dialect:
     """Programs for Dkron send no conditional requests, and no short form. The dashboard and the command line do."""
-    if requests.is_conditional(request):
-        return Dialect.OWN
+    is_conditional = requests.is_conditional(request)
     if request.method != "POST":
-        return Dialect.LENIENT
-    return Dialect.OWN if is_short(data) else Dialect.DKRON
+        return Dialect.OWN if is_conditional else Dialect.LENIENT
+    if is_short(data):
+        return Dialect.OWN
+    return Dialect.VERBATIM if is_conditional else Dialect.DKRON
 
 
 def _without_script(encoded: msgspec.Raw) -> bytes:

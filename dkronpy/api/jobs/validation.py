@@ -95,7 +95,7 @@ def _check(
     data, unreadable = _with_offsets(data)
 
     def complete(job: Job) -> Job:
-        return job if dialect.is_foreign else _with_own_meaning(job, old, known)
+        return job if dialect.keeps_texts else _with_own_meaning(job, old, known)
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
         yield from _executor_errors(job, old, dialect, known)

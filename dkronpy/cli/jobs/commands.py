@@ -45,7 +45,7 @@ _HELP_SECTIONS: Final = {
         "detach",
     ),
     "to keep them in files": ("apply", "export", "schema"),
-    "to run them": ("run", "rerun", "kill", "trigger", "backfill", "ping"),
+    "to run them": ("run", "try", "rerun", "kill", "trigger", "backfill", "ping"),
     "to approve their runs": ("approvals", "approve", "reject"),
     "to watch them": ("list", "show", "logs", "next", "explain", "graph"),
     "to hear less of them": ("silence", "unsilence", "ack", "unack"),

@@ -23,6 +23,7 @@ from dkronpy.core.model.nodes.messages import Attach, Dispatch, ExecutionEnded, 
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.options import hidden_options
+from dkronpy.core.options.executors import needs_this_release
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.planner.batch import Inbox, PendingDispatch
 from dkronpy.core.planner.state.rename import Rename, follow_renames
@@ -154,6 +155,7 @@ class NodeSessions:
         started: Callable[[messages.ExecutionStarted], None],
         secret: Callable[[str], str],
         renames: Sequence[Rename] = (),
+        is_outdated: Callable[[str], bool] = lambda _node: False,
         file_requested: Callable[[NodeSession, messages.ArchiveRequest], None] = lambda *_: None,
     ) -> None:
         self.epoch = epoch.epoch
@@ -171,6 +173,7 @@ class NodeSessions:
         self._history = history
         self._now = now
         self._holds_lease = holds_lease
+        self._is_outdated = is_outdated
         self._wake = wake
         self._on_started = started
         self._on_file_request = file_requested
@@ -336,7 +339,10 @@ class NodeSessions:
             if not planned.spool or session is None or session is not planned_for.get(dispatch.node):
                 self.may_lack_nodes = True
                 continue
-            if (ready := self._with_secrets(dispatch, session)) is not None:
+            if needs_this_release(dispatch.executor, dispatch.config) and self._is_outdated(dispatch.node):
+                # The planner picks no such node, but the job may have been edited before a retry.
+                self._refuse(dispatch, f"the release of {dispatch.node} is too old for the job's options: upgrade it")
+            elif (ready := self._with_secrets(dispatch, session)) is not None:
                 if self._renames:
                     ready = msgspec.structs.replace(ready, job=self._key_on_node(ready.key)[0])
                 by_spool.setdefault((session, planned.spool), []).append(ready)

@@ -15,7 +15,7 @@ from dkronpy.core.values.placeholders import PLACEHOLDER_PATTERN, has_placeholde
 
 type Escape = Callable[[str], str]
 
-_JSON_STRING_PATTERN: Final = re.compile(r'("(?:[^"\\]|\\.)*+")')
+_JSON_STRING_PATTERN: Final = re.compile(r'("(?:[^"\\]|\\.)*+"?)')
 _JSON_START_PATTERN: Final = re.compile(r'[\s\[]*+\{\s*+"')
 _JSON_LITERAL_PATTERN: Final = re.compile(r"true|false|null|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
 _FORM_VALUE_PATTERN: Final = re.compile(r"(=[^&]*)")

@@ -13,7 +13,7 @@ from dkronpy.executors.contract import Failed
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
-from dkronpy.executors.sql.variables import Parameter, Statement
+from dkronpy.executors.sql.variables import SqlParameter, Statement
 from dkronpy.util.tasks import shielded
 
 _BUSY_TIMEOUT_SECONDS: Final = 10
@@ -47,7 +47,7 @@ def _open(name: str) -> sqlite3.Connection:
     return connection
 
 
-def _to_value(parameter: Parameter) -> str | float:
+def _to_value(parameter: SqlParameter) -> str | float:
     """Return a number for an unquoted parameter that reads back the same. To SQLite, any text is more than a number."""
     text = parameter.value
     if parameter.is_quoted or len(text) > _MAX_NUMBER_CHARS or not _NUMBER_PATTERN.fullmatch(text):

@@ -8,12 +8,12 @@ from dkronpy.core.values.placeholders import PLACEHOLDER_PATTERN, find_variable_
 
 _OTHER_TOKENS: Final = r"""|"[^"]*+"|`[^`]*+`|--[^\n]*+|/\*.*?(?:\*/|\Z)|\{\{[^{}]*+\}\}"""
 _TOKEN_PATTERN: Final = re.compile(
-    r"""\b[Ee]'(?:[^'\\]|\\.|'')*+'|'(?:[^']|'')*+'|\B\$(\w*+)\$.*?(?:\$\1\$|\Z)""" + _OTHER_TOKENS, re.DOTALL
+    r"""\b[Ee]'(?:[^'\\]|\\.|'')*+'?|'(?:[^']|'')*+'|\B\$(\w*+)\$.*?(?:\$\1\$|\Z)""" + _OTHER_TOKENS, re.DOTALL
 )
-_MYSQL_TOKEN_PATTERN: Final = re.compile(r"""'(?:[^'\\]|\\.|'')*+'|\#[^\n]*+""" + _OTHER_TOKENS, re.DOTALL)
+_MYSQL_TOKEN_PATTERN: Final = re.compile(r"""'(?:[^'\\]|\\.|'')*+'?|\#[^\n]*+""" + _OTHER_TOKENS, re.DOTALL)
 
 
-class Parameter(NamedTuple):
+class SqlParameter(NamedTuple):
     name: str
     is_quoted: bool
     """Whether the placeholder was a whole literal: `'{{var: NAME}}'`."""
@@ -24,7 +24,7 @@ class Statement(NamedTuple):
     """A statement that is split at its parameters. `parts` has one item more than `parameters`."""
 
     parts: Sequence[str]
-    parameters: Sequence[Parameter]
+    parameters: Sequence[SqlParameter]
 
     def render(self, mark: Callable[[int], str] = lambda _: "?") -> str:
         """Return the SQL, with `mark(index)` for each parameter."""
@@ -40,7 +40,7 @@ class Statement(NamedTuple):
 def split_statement(sql: str, *, is_mysql: bool) -> Statement:
     """Raises ValueError for a variable that is only a part of a literal or a name."""
     parts: list[str] = []
-    parameters: list[Parameter] = []
+    parameters: list[SqlParameter] = []
     end = 0
     for token in (_MYSQL_TOKEN_PATTERN if is_mysql else _TOKEN_PATTERN).finditer(sql) if "{{" in sql else ():
         text = token[0]
@@ -51,6 +51,6 @@ def split_statement(sql: str, *, is_mysql: bool) -> Statement:
             fix = "move it out of the quotes, and join it to other text with || or concat()"
             raise ValueError(f"statement: {placeholder('var', names[0])} is bound as a whole value: {fix}")
         parts.append(sql[end : token.start()])
-        parameters.append(Parameter(names[0], is_quoted))
+        parameters.append(SqlParameter(names[0], is_quoted))
         end = token.end()
     return Statement([*parts, sql[end:]], parameters)

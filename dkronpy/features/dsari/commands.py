@@ -10,7 +10,6 @@ from dkronpy.console.context import CommandContext, UsageError
 from dkronpy.console.parser import CommandParser, add_flag
 
 if TYPE_CHECKING:
-    from dkronpy.api.base.known_names import ANY_NAMES
     from dkronpy.features.dsari.jobs import JobDirectoryContent
 
 _HELP_DETAILS = "The default DIR is dsari's: $DSARI_HOME/etc, ~/.dsari/etc, /usr/local/etc/dsari or /etc/dsari."
@@ -54,6 +53,7 @@ def dump_config(context: CommandContext, arguments: Namespace) -> None:
 
 def _read_directory(arguments: Namespace) -> JobDirectoryContent:
     """Read and check the directory. Raises CommandError with every problem."""
+    from dkronpy.api.base.known_names import ANY_NAMES
     from dkronpy.features.dsari.config_files import default_directory
     from dkronpy.features.dsari.jobs import load_job_directory
     from dkronpy.features.dsari.values import DsariConfigError

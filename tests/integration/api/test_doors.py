@@ -46,6 +46,19 @@ TABLE = {
         {"command": "a", **shell(command="b")},
         split(REFUSED, shell(command="b")),
     ),
+    "several lines": (
+        shell(command="a\nb", shell="true"),
+        split(shell(command="set -e\na\nb", shell="true"), shell(command="a\nb", shell="true")),
+    ),
+    "several short lines": (
+        {"command": "a\nb"},
+        everywhere(shell(command="set -e\na\nb", shell="true")) | {"restore": shell(command="a\nb", shell="true")},
+    ),
+    "variable for a shell": (
+        {"executor": "http", "executor_config": {"method": "GET", "url": "http://a/$RUN_ID"}},
+        split(REFUSED, {}),
+    ),
+    "unknown variable": ({"url": "http://a/{{var: NONE}}"}, split(REFUSED, REFUSED, restore={})),
     "no executor": ({}, split(REFUSED, {"executor": ""})),
     "no command": ({"executor": "shell"}, split(REFUSED, {"executor": "shell"})),
     "no node": ({**shell(command="a"), "tags": {"a": "b:0"}}, split(REFUSED, {"tags": {"a": "b:0"}})),
@@ -98,6 +111,12 @@ async def test_saving_a_dependent_job_again_is_no_edit_although_its_parent_has_g
     stored = await send(api, "put", {"name": "a", "command": "date", "depends_on": "parent"})
     await create(api, "parent", tags={"role": "web"})
     assert (await send(api, "put", stored))["tags"] == stored["tags"]
+
+
+async def test_a_pasted_crontab_keeps_its_lines(api):
+    job = DAILY | shell(command="cd /srv || exit 1\na; b", shell="true")
+    response = await api.post("/v1/jobs", json=job, headers={"If-None-Match": "*"})
+    assert (await response.json())["executor_config"] == job["executor_config"]
 
 
 async def test_a_short_job_without_a_schedule_is_manual(api):

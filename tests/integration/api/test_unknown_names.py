@@ -51,8 +51,8 @@ async def test_refused_requests_change_nothing(node: ApiNode, api: TestClient) -
 
 
 async def test_dkrons_routes_ignore_what_resembles_nothing(api: TestClient) -> None:
-    created = await create(api, team="shop", description="nightly")
-    assert [warning["field"] for warning in created["warnings"]] == ["team", "description"]
+    created = await create(api, team="shop", title="nightly")
+    assert [warning["field"] for warning in created["warnings"]] == ["team", "title"]
     for path in ("jobs?_=17&pretty", "jobs/job1/executions?_start=0&_end=25&jobs=job1", "busy?_sort=id&_order=ASC"):
         assert (await api.get(f"/v1/{path}")).status == 200
     assert (await api.post("/v1/jobs/job1/run", json={"receiver": "ops", "status": "firing"})).status == 200

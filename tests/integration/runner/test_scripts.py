@@ -119,7 +119,7 @@ async def test_env_file_is_read_at_each_start_between_the_cluster_and_the_job(ag
 
 
 async def test_a_bad_env_file_starts_nothing(agent: Agent, tmp_path: Path) -> None:
-    (tmp_path / "wrong").write_text("A=1\nhunter2\n")
+    (tmp_path / "wrong").write_text("A=1\nB: hunter2\n")
     (tmp_path / "large").write_text("A=1\n" * 40_000)
     os.mkfifo(tmp_path / "hangs")
     for name, problem in {"wrong": "line 2", "none": "No such file", "large": "larger", "hangs": "within"}.items():

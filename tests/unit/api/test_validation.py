@@ -117,7 +117,7 @@ def test_times_without_an_offset_are_in_the_zone_of_the_job() -> None:
         ({"command": "echo 'It’s “done” – now' größer 2–3"}, None),
         ({"command": "date", "env": "KEY=-----BEGIN\nabcd=\nQQ==\n---END,OPTS=-Da=b -Dc=d"}, None),
         ({"command": "date", "env": {"A": '"x"', "B": "a$b"}}, None),
-        ({"command": "date", "env": {"PATH": "/opt/bin:$PATH"}}, "$PATH … not replaced"),
+        ({"command": "date", "env": {"DIR": "/srv/$HOSTNAME"}}, "$HOSTNAME … not replaced"),
         ({"command": "date", "mem_limit": 512}, "512B … less"),
         ({"command": "date", "mem_limit": "1048576"}, None),
         ({"command": "date", "mem_limit": 0}, None),

@@ -22,6 +22,7 @@ from tests.unit.cli.test_views import OVERVIEW, STATS
 OTHERS = {
     "dkron agent": "a node",
     "dkron service install": "changes the machine: its own tests",
+    "dkron job try": "prints the job's output: the guide to scripts runs it",
     "dkron service uninstall": "changes the machine: its own tests",
     "dkron exporter": "a node",
     "dkron help": "test_commands.py",

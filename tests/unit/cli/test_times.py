@@ -29,9 +29,11 @@ def test_when(text: str, time: str) -> None:
 def test_a_time_without_offset_is_local() -> None:
     assert parse_user_time("2026-11-20T02:30", NOW) == "2026-11-20T01:30:00Z"
     assert parse_user_time("2026-07-20", NOW) == "2026-07-19T22:00:00Z"
+    assert parse_user_time("yesterday 02:30", NOW) == "2026-11-20T01:30:00Z"
+    assert parse_user_time("today", NOW, end=True) == "2026-11-21T22:59:59.999999Z"
 
 
-@pytest.mark.parametrize("text", ["", "yesterday", "5", "+", "2026-13-01T00:00Z", "999999999d", "2026", "\x00"])
+@pytest.mark.parametrize("text", ["", "recently", "5", "+", "2026-13-01T00:00Z", "999999999d", "2026", "\x00"])
 def test_invalid_times(text: str) -> None:
     with pytest.raises(ValueError, match="is not a time: write RFC 3339"):
         parse_user_time(text, NOW)

@@ -105,7 +105,7 @@ class CrontabRoutes(ContextResource, tag="jobs"):
             return msgspec.structs.replace(row, errors=[FieldErrorSchema("", line.problem)])
         now = self._now()
         try:
-            job = validate_job(line.job, Dialect.OWN, known, now=now)
+            job = validate_job(line.job, Dialect.VERBATIM, known, now=now)
         except SpecError as error:
             return msgspec.structs.replace(row, errors=[FieldErrorSchema(*each) for each in error.errors])
         errors = [*self._context.scope_of(visibility).refusals(None, job)]

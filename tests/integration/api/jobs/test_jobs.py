@@ -288,9 +288,9 @@ async def test_run_on_create(node: ApiNode, api: TestClient) -> None:
 
 
 async def test_warns_of_misspelt_fields(api: TestClient) -> None:
-    async with api.post("/v1/jobs", json=job(description="Nightly")) as response:
+    async with api.post("/v1/jobs", json=job(title="Nightly")) as response:
         written = await response.json()
-    assert written["warnings"] == [{"field": "description", "message": "unknown field; did you mean displayname?"}]
+    assert written["warnings"] == [{"field": "title", "message": "unknown field; did you mean displayname?"}]
     async with api.put("/v1/jobs/job1", json=written) as response:
         assert "warnings" not in await response.json()
 

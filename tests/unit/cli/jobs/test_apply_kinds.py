@@ -81,7 +81,7 @@ def test_jobs_are_written_last(dkron: Dkron, server: FakeServer, tmp_path: Path)
         ("POST", "/v1/apply"),
     ]
     checked, written = (request.body for request in server.seen("POST"))
-    pending = {"calendars": {"company": bodies["calendars/company"]}, "groups": ["database"]}
+    pending = {"calendars": {"company": bodies["calendars/company"]}, "groups": ["database"], "variables": ["A"]}
     assert checked == {**written, "dry_run": True, **pending}
 
 

@@ -208,7 +208,7 @@ def test_errors_name_the_line_and_the_field_as_written(client, apply, text, prob
 
 
 def test_intended_takes_the_short_name(client, apply):
-    text = "name: a\ncommand: x\nenv: {PATH: '$PATH:/opt'}\n"
+    text = "name: a\ncommand: x\nenv: {DIR: '/opt/$HOSTNAME'}\n"
     assert "line 3: a: env: " in apply(text, "--strict").err
     assert apply(f"{text}intended: [env]", "--strict").code == 0
 

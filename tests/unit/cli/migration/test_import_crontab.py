@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.features.migration.sources.cron import files
 from tests.support.outside.fake_api import FakeServer, Request
 from tests.support.valid_job import valid_job
@@ -24,7 +25,7 @@ def jobs(server: FakeServer) -> dict[str, Any]:
     kept: dict[str, Any] = {}
 
     def restore(request: Request) -> list[Any]:
-        kept.update({job["name"]: valid_job(job).to_document() for job in request.body})
+        kept.update({job["name"]: valid_job(job, Dialect.BACKUP).to_document() for job in request.body})
         return []
 
     server.on("GET", "/v1/jobs", lambda request: [] if "counterpart" in request.query else [*kept.values()])

@@ -44,7 +44,7 @@ def test_declares_parameters_with_json_values_or_text() -> None:
     )
     assert found == (
         Parameter("A"),
-        Parameter("B", ParameterType.INTEGER, "5", ("5", "6"), "how many"),
+        Parameter("B", ParameterType.INTEGER, "5", ("5", "6"), description="how many"),
         Parameter("C", ParameterType.NUMBER, "0.5"),
         Parameter("D", ParameterType.BOOLEAN, "false"),
     )
@@ -57,7 +57,7 @@ def test_declares_parameters_with_json_values_or_text() -> None:
     [
         ({}, "parameters.0.name"),
         ({"name": "A B"}, "parameters.0.name"),
-        ({"name": "A", "type": "date"}, "parameters.0.type"),
+        ({"name": "A", "type": "colour"}, "parameters.0.type"),
         ({"name": "A", "default": [5]}, "parameters.0.default"),
         ({"name": "A", "type": "integer", "default": "x"}, "parameters.0.default"),
         ({"name": "A", "type": "integer", "default": True}, "parameters.0.default"),

@@ -35,9 +35,9 @@ JSON = st.recursive(
         ({"notify": {"escalate": {"to": "boss", "afer": "1h"}}}, "notify.escalate.afer", "after"),
         ({"cron": "* * * * *"}, "cron", "schedule"),
         ({"tz": "UTC"}, "tz", "timezone"),
-        ({"command": "date"}, "command", "executor_config.command"),
+        ({"su": "ann"}, "su", "executor_config.su"),
         ({"executor": "http", "URL": "http://x"}, "URL", "executor_config.url"),
-        ({"description": "backs up"}, "description", "displayname"),
+        ({"title": "backs up"}, "title", "displayname"),
     ],
 )
 def test_misspelt_fields_are_found_with_what_was_meant(data: object, path: str, meant: str):

@@ -72,7 +72,7 @@ def test_a_stored_command_fails_for_an_operator_but_not_for_an_expansion(executo
 
 
 @pytest.mark.parametrize("executor", LEAST)
-@pytest.mark.parametrize("script", ["echo a, b > /out/a && echo $(date)", "[ -f a ] || exit 1", "date # it's\nid"])
+@pytest.mark.parametrize("script", ["echo a, b > /out/a && echo $(date)", "[ -f a ] || exit 1", "set -e # it's\nid"])
 def test_a_shell_gets_the_text_as_it_is(executor, script):
     assert argv(executor, script, shell=True) == argv(executor, [script], shell=True) == ["/bin/sh", "-c", script]
     assert find_warnings(job(executor, script, shell=True)) == []

@@ -29,7 +29,7 @@ def test_interpreters(text: str, interpreter: tuple[str, ...], is_python: bool) 
 
 
 def test_wrong_options_are_named() -> None:
-    wrong = {"script": [" \n", "#!\ndate", "#!/bin/sh '", "a\0", "ä" * 32_001], "env_file": [".env", "~/.env"]}
+    wrong = {"script": [" \n", "#!\ndate", "#!/bin/sh '", "a\0", "ä" * 32_001], "env_file": [".env", "~ann/.env"]}
     for option, texts in wrong.items():
         for text in texts:
             problems = check_executor_config("shell", {"script": "date", option: text})
