@@ -96,6 +96,7 @@ class Leader:
             now=resources.now,
             holds_lease=resources.holds_lease,
             wake=self._wake.set,
+            is_outdated=lambda name: any(node.name == name and node.is_outdated for node in resources.members()),
             started=self._on_started,
             secret=resources.catalog.secrets.read_value,
             renames=resources.mirror.past_renames,

@@ -40,17 +40,17 @@ def test_what_is_merged_and_what_clashes(dashboard: Dashboard) -> None:
 
 def test_the_second_person_keeps_their_changes_also_after_a_third_edit(dashboard: Dashboard) -> None:
     browser, server, path = dashboard.browser, dashboard.server, "/v1/jobs/contested"
-    dashboard.job("contested", schedule="@yearly", executor_config={"script": "date\n\nuptime\n"})
+    dashboard.job("contested", schedule="@yearly", executor_config={"script": "set -e\ndate\n\nuptime\n"})
     dashboard.open("/edit/contested")
     browser.click("button", "JSON")
     browser.find(JSON)
-    mine = {"schedule": "@monthly", "retries": 2, "executor_config": {"script": "date -u\n\nuptime\n"}}
+    mine = {"schedule": "@monthly", "retries": 2, "executor_config": {"script": "set -e\ndate -u\n\nuptime\n"}}
     text = json.dumps(json.loads(value(browser, JSON)) | mine)
     browser.fill(JSON, text[:-1])
     browser.click("button", "Save…")
     browser.find(".error-box", "The JSON has an error")
     browser.fill(JSON, text)
-    server.call("PATCH", path, {"schedule": "@weekly", "executor_config": {"script": "date -R\n\nuptime -p\n"}})
+    server.call("PATCH", path, {"schedule": "@weekly", "executor_config": {"script": "set -e\ndate -R\n\nuptime -p\n"}})
     browser.click("button", "Save…")
     browser.shows("someone changed schedule and script", "You both changed schedule", "date -R", "date -u")
     assert "created" not in browser.text_of(".edits")
@@ -71,7 +71,7 @@ def test_the_second_person_keeps_their_changes_also_after_a_third_edit(dashboard
     browser.shows("contested was changed.")
     job = server.call("GET", path)
     assert (job["schedule"], job["retries"], job["owner"]) == ("@weekly", 2, "Shop")
-    assert job["executor_config"] == {"script": "date -u\n\nuptime -p\n"}
+    assert job["executor_config"] == {"script": "set -e\ndate -u\n\nuptime -p\n"}
 
 
 def test_a_command_and_a_script_are_not_mixed_and_a_deleted_job_comes_back(dashboard: Dashboard) -> None:
