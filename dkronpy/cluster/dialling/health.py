@@ -9,7 +9,9 @@ from dkronpy.util.plain_text import join_names
 
 _PAGE: Final = "docs/guides/branch-offices.md"
 _MAX_LISTED_MACHINES: Final = 20
-_UNKNOWN_CERTIFICATE_REASON: Final = "it expects a certificate that the servers lack, as after the restore of a backup"
+_UNKNOWN_CERTIFICATE_REASON: Final = (
+    "it expects a certificate that the servers lack or can't decrypt, as after the restore of an older backup"
+)
 
 
 def agent_checks(catalog: Catalog, list_strangers: Callable[[], Sequence[str]]) -> list[ClusterCheck]:
@@ -18,12 +20,12 @@ def agent_checks(catalog: Catalog, list_strangers: Callable[[], Sequence[str]]) 
     def find_locked_out() -> dict[str, Fault]:
         by_reason = {_UNKNOWN_CERTIFICATE_REASON: [*list_strangers()]}
         for node, enrolment in sorted(catalog.enrolments.list_valid().items()):
-            if enrolment.presence.refusal:
+            if enrolment.presence.refusal and not enrolment.left:
                 by_reason.setdefault(enrolment.presence.refusal, []).append(node)
         found = [f"{join_names(nodes, _MAX_LISTED_MACHINES)}: {why}." for why, nodes in by_reason.items() if nodes]
         if not found:
             return {}
-        fix = "Start each with a new join token for its name, or end it for good with dkron cluster remove."
+        fix = "Start each with a new join token for its name, or stop it and run dkron cluster remove if it is listed."
         details = " ".join([*found[:_MAX_LISTED_MACHINES], fix])
         return {LOCKED_OUT_ALARM: Fault("Machines that dial out can't get runs.", details, updates_alarm=True)}
 
@@ -65,7 +67,9 @@ def describe_former_certificate(catalog: Catalog) -> list[str]:
     if current is None or not catalog.authority.list_former():
         return []
     id = current.id
-    nodes = sorted(node for node, one in catalog.enrolments.list_valid().items() if one.key and one.trusts != id)
+    nodes = sorted(
+        node for node, one in catalog.enrolments.list_valid().items() if one.key and not one.left and one.trusts != id
+    )
     fix = "switch them on, upgrade those of 0.5.0, or end them with dkron cluster remove"
     return (
         [f"{join_names(nodes, _MAX_LISTED_MACHINES)} still trust the servers' former certificate: {fix}"]

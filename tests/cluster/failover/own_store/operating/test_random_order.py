@@ -21,7 +21,7 @@ from tests.conftest import seeds
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(1200)]
 
-STEPS = 18
+STEPS = 12
 MOST_MACHINES = 4
 MOST_REMEDIES = 15
 
@@ -41,9 +41,13 @@ class Operator:
         self.shops.check_ledger()
 
     def step(self) -> None:
+        self._do_one_of(self._choices())
+        self._do_one_of(self.shops.choices())
+
+    def _do_one_of(self, choices: Iterator[tuple]) -> None:
         """Each kind of step is as likely as any other, however many machines it applies to."""
         kinds: dict[str, list[Remedy]] = {}
-        for kind, words, deed in self._choices():
+        for kind, words, deed in choices:
             kinds.setdefault(kind, []).append((words, deed))
         self.do(*self.random.choice(kinds[self.random.choice(sorted(kinds))]))
 
@@ -79,7 +83,6 @@ class Operator:
             yield "power", "start all that are down", lambda: [machine.boot() for machine in stopped]
         if len(fleet.machines) < MOST_MACHINES:
             yield "add", "add a server", self._add
-        yield from self.shops.choices()
         yield from (("advice", f"as advised, {words}", deed) for words, deed in fleet.remedies())
 
     def _empty(self, machine: Machine) -> None:
