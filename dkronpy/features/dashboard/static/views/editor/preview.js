@@ -122,10 +122,12 @@ function Timing({ draft, preview }) {
     ${fires.length === 0 && html`<p class="muted">No more runs.</p>`}`;
 }
 
-function Nodes({ nodes, tags, everyNode }) {
+function Nodes({ nodes: alive, tags, everyNode }) {
+  const anywhere = !Object.keys(tags).length && !everyNode;
+  const nodes = alive.filter((node) => !anywhere || node.connection !== 'outbound');
   if (!nodes.length) return html`<p class="tone-warn" role="status">No live node fits: runs would wait or be skipped.</p>`;
   const counts = Object.values(tags).map((value) => /:(\d+)$/.exec(value)?.[1]).filter(Boolean).map(Number);
-  if (!Object.keys(tags).length && !everyNode) counts.push(1);
+  if (anywhere) counts.push(1);
   const some = counts.length && Math.min(...counts) < nodes.length ? `Runs on ${Math.min(...counts)} of these ${nodes.length}.` : '';
   return html`<p class="row">${nodes.slice(0, 30).map((node) => html`<a key=${node.name} class="pill" href=${href(['nodes', node.name])}>${node.name}</a>`)}
     ${nodes.length > 30 && html`<span class="muted">and ${nodes.length - 30} more</span>`}</p>
