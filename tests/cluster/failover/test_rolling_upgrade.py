@@ -3,6 +3,7 @@
 The last release comes from git, and runs with this checkout's libraries."""
 
 import os
+import re
 import sys
 import time
 from collections import Counter
@@ -27,6 +28,7 @@ OLD, NEW = RELEASES[-1].name, __version__
 KEY = "cm9sbGluZy11cGdyYWRlLW9mLWRrcm9ucHktMzJieXQ="
 TICKS = ({"server": "true:1"}, {"node": "a1"}, {"node": "branch"})
 """The tags of the jobs that fire every second."""
+MISUNDERSTANDING = re.compile(r"invalid message|(message|handshake) can't be read|is not dkronpy's|by a newer release")
 
 
 class DiallingNode(ClusterNode):
@@ -49,6 +51,7 @@ class Upgrade:
     def install(self, node: ClusterNode, release: str) -> None:
         node.fork = release == NEW
         node.environment = {} if node.fork else {"PYTHONPATH": str(self.old_source), "PYTHONSAFEPATH": "1"}
+        node.environment["DKRON_LOG_LEVEL"] = "debug"  # Some unreadable messages are only logged there.
 
     def start(self) -> None:
         """Start all nodes with the old release, and create the jobs."""
@@ -97,6 +100,13 @@ class Upgrade:
         server.call("PATCH", "/v1/jobs/load", {"notes": text})
         server.call("POST", "/v1/jobs/export", {"env": {"TEXT": text}})
         self.wait_for_line(f"load {text}")
+        self.check_logs()
+
+    def check_logs(self) -> None:
+        """A node reconnects after a message that it can't read, so the work may get done in spite of that."""
+        logs = (log for node in self.cluster.nodes for log in (node.folder / "log", node.data / "spool" / "runner.log"))
+        lines = (line for log in logs for line in log.read_text(errors="replace").splitlines())
+        assert [*filter(MISUNDERSTANDING.search, lines)][:1] == []
 
     def wait_for_version(self, node: ClusterNode, release: str) -> None:
         def is_seen(server: ClusterNode) -> bool:
@@ -125,10 +135,10 @@ class Upgrade:
         (self.cluster.folder / name).touch()
 
     def hand_lead_to(self, server: ClusterNode) -> None:
-        """Restart leaders until this server wins the election."""
+        """Kill leaders until this server leads. After a crash, the first follower by name asks for votes first."""
         self.begin_stage(f"{server.name} leads")
         while (leader := self.cluster.wait_for_leader()) is not server:
-            leader.stop()
+            leader.kill()
             self.cluster.wait_for_leader()
             self.cluster.start()
 
@@ -178,3 +188,4 @@ def test_each_fire_runs_once_during_an_upgrade_and_a_downgrade(make_cluster, wit
                 f"{server.name} has the results of both long runs on {node.name}",
             )
     assert len(set(witness.lines())) == len(witness.lines()), "a step or a long run has started twice"
+    upgrade.check_logs()
