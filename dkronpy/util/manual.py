@@ -1,12 +1,21 @@
 """Reads the manual. The package ships it, so that a page that a message names can be opened on any installation."""
 
+import re
 from pathlib import Path
 from typing import Final
 
 _PACKAGE: Final = Path(__file__).parents[1]
+_COMMENT_PATTERN: Final = re.compile(r"^ *<!--.*?--> *\n+", re.MULTILINE | re.DOTALL)
+"""Comments are for the tests and the generators."""
 
 
 def read_page(name: str) -> str | None:
     """Return the Markdown of a page such as `docs/guides/tls.md`, or None if there is no such page."""
-    pages = {page.relative_to(_PACKAGE).as_posix(): page for page in (_PACKAGE / "docs").rglob("*.md")}
-    return pages[name].read_text("utf-8") if name in pages else None
+    path = find_file(name, ".md")
+    return None if path is None else _COMMENT_PATTERN.sub("", path.read_text("utf-8"))
+
+
+def find_file(name: str, suffix: str) -> Path | None:
+    """Return the manual's file of this name if it has the suffix. No name leads out of the manual."""
+    files = (_PACKAGE / "docs").rglob(f"*{suffix}")
+    return next((file for file in files if file.relative_to(_PACKAGE).as_posix() == name), None)

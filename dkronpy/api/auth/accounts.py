@@ -1,7 +1,7 @@
 """The routes of tokens that administrators create (the token file is separate), sessions, and users who leave."""
 
 from dataclasses import dataclass
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 import msgspec
 from aiohttp.web import Request
@@ -15,6 +15,7 @@ from dkronpy.api.base.parameters import DeferredBody, InBody, PathText, RecordNa
 from dkronpy.api.base.responses import HttpError, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, time_or_null
+from dkronpy.cluster.rpc.join_token import OUTBOUND_NAME_PREFIX, SERVER_NAME_PREFIX
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.credentials import AuthMethod, LinkOwner, TokenRecord, WebSession
 from dkronpy.core.model.auth.roles import Access, Permission
@@ -26,6 +27,18 @@ _OPEN_SERVER_MESSAGE: Final = (
     "this server lets everybody in, so a token would protect nothing: make it demand one first, with --http-token-file"
 )
 _TokenBody = Annotated[TokenSpec, InBody()]
+
+
+class JoiningSchema(msgspec.Struct, frozen=True):
+    """What a join token adds to the cluster."""
+
+    kind: Literal["server", "agent", "outbound"]
+    """A server or an agent gets the cluster's key. With `outbound`, an agent dials out with a key of its own."""
+    node: str
+    """The name that it gives. Empty means any number of machines."""
+    tags: dict[str, str]
+    machines: list[str]
+    """The agents that dial out and have joined with it. They keep their access when the token ends."""
 
 
 class TokenSchema(msgspec.Struct, frozen=True):
@@ -41,6 +54,8 @@ class TokenSchema(msgspec.Struct, frozen=True):
     used_from: str
     """The address from which it was last used."""
     expired: bool
+    joins: JoiningSchema | None
+    """Null unless it is a join token, which has no roles."""
 
 
 class NewTokenSchema(TokenSchema, frozen=True):
@@ -159,7 +174,14 @@ class AccountRoutes(ContextResource, tag="access"):
             used_at=time_or_null(token.used),
             used_from=token.used_from,
             expired=token.is_expired(self._now()),
+            joins=self._describe_joining(name, token) if token.is_for_joining else None,
         )
+
+    def _describe_joining(self, name: str, token: TokenRecord) -> JoiningSchema:
+        if not name.startswith(OUTBOUND_NAME_PREFIX):
+            return JoiningSchema("server" if name.startswith(SERVER_NAME_PREFIX) else "agent", "", {}, [])
+        machines = [node for node, each in self._catalog.enrolments.list_valid().items() if each.token == name]
+        return JoiningSchema("outbound", token.node, token.tags, sorted(machines))
 
     def _tokens_created_by(self, author: str) -> list[str]:
         """Return the valid tokens that the user or token of this name has created."""

@@ -22,7 +22,8 @@ from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.output_feed import OutputFeed
 from dkronpy.storage.history.contract import ExecutionQuery, History, StoredOutput, decode_cursor, encode_cursor
 from dkronpy.storage.history.rules import is_deleted_until, newest_first
-from dkronpy.storage.history.search import NO_CRITERIA, SearchCriteria, filter_executions, search
+from dkronpy.storage.history.search import NO_CRITERIA, SearchCriteria, filter_executions, find_line, search
+from dkronpy.util.plain_text import MAX_LINE_CHARS, to_single_line
 from dkronpy.util.tasks import wait_for_event
 
 _OUTPUT_TIMEOUT_SECONDS: Final = 1.0
@@ -176,6 +177,12 @@ class ExecutionReader:
         await self.wait_for_output(executions)
         keys = [execution.key for execution in executions if execution.state.may_have_run]
         return await self._history.read_tails(keys, tail=tail) if keys else {}
+
+    async def find_line(self, execution: Execution, criteria: SearchCriteria) -> str:
+        """Return the first line of the output that has the text of a search, shortened around that text."""
+        line = await find_line(self._history, execution, criteria.needle)
+        start = 0 if len(line) <= MAX_LINE_CHARS else max(line.lower().find(criteria.text.lower()) - 40, 0)
+        return to_single_line(f"…{line[start:]}" if start else line, MAX_LINE_CHARS)
 
     async def wait_for_output(self, executions: Sequence[Execution]) -> None:
         """Wait up to a second for the output of runs that have just ended. It is stored shortly after the run's end is

@@ -309,6 +309,8 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     last_line: str | UnsetType = UNSET
     """The last line of the output without colours, at most 300 characters. Of a failed run, it is the last line that
     reports an error, if there is one near the end. Only in lists with `last_line`."""
+    found_line: str | UnsetType = UNSET
+    """The first line with the text that was searched for. Only in lists with `output` and `last_line`."""
     recovered: bool | UnsetType = UNSET
     """For an execution that did not succeed: whether its job has worked since."""
     would_run_on: tuple[str, ...] | UnsetType = UNSET

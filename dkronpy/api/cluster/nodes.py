@@ -31,6 +31,7 @@ from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.executors import known_executors
 from dkronpy.core.options.options import OptionType, PluginDescription
 from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
+from dkronpy.core.values.times import format_rfc3339
 from dkronpy.util.net.hosts import join_host_port
 from dkronpy.util.time_slices import cooperatively
 
@@ -38,6 +39,15 @@ from dkronpy.util.time_slices import cooperatively
 
 MAX_LISTED_JOBS: Final = 1000
 JobLimit = Annotated[int, with_default(integer(1, MAX_LISTED_JOBS), 100)]
+
+
+class RevocationSchema(msgspec.Struct, frozen=True, gc=False):
+    """Who ended the access of an agent that dials out, and when."""
+
+    since: Timestamp
+    by: str
+    removed: bool
+    """Whether it was only removed, so that the token of its fleet still works."""
 
 
 class NodeSchema(msgspec.Struct, frozen=True, gc=False):
@@ -54,6 +64,7 @@ class NodeSchema(msgspec.Struct, frozen=True, gc=False):
     version: str
     tags: dict[str, str]
     drained: DrainSchema | None
+    revoked: RevocationSchema | None
     limits: NodeLimitsSchema | None
     running: int
     """Executions that run on it."""
@@ -98,6 +109,13 @@ class NodeRoutes(ContextResource, tag="cluster"):
     def _undrained(self, members: list[Member]) -> list[Member]:
         return [member for member in members if member.name not in self._mirror.drains]
 
+    def _describe_revocation(self, member: Member) -> RevocationSchema | None:
+        enrolments = self._catalog.enrolments
+        ended = enrolments.revocations.get(member.name)
+        if ended is None or not member.dials_out or enrolments.find(member.name):
+            return None
+        return RevocationSchema(format_rfc3339(ended.since), ended.by, ended.is_retired)
+
     def _describe_nodes(self, members: list[Member], visibility: Visibility) -> list[NodeSchema]:
         visible = (run for run in self._mirror.in_flight() if visibility.unlimited or run.job in visibility.jobs)
         counts = Counter((execution.node, execution.state) for execution in visible)
@@ -114,6 +132,7 @@ class NodeRoutes(ContextResource, tag="cluster"):
                 version=member.tags.get("version", ""),
                 tags=member.tags,
                 drained=describe_drain(self._mirror.drains.get(member.name)),
+                revoked=self._describe_revocation(member),
                 limits=describe_limits(member.limits),
                 running=counts[member.name, ExecutionState.RUNNING],
                 ordered=counts[member.name, ExecutionState.DISPATCHED],

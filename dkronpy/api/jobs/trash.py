@@ -1,6 +1,7 @@
 """The routes that list deleted jobs, bring them back and delete them for good."""
 
 import asyncio
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Annotated, Final
 
@@ -15,11 +16,13 @@ from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp
-from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.auth.roles import BUILT_IN_ROLES, Permission
 from dkronpy.core.model.deleted_job import DeletedJob, TrashId
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.references import find_references
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.storage.catalog.writers.jobs import parent_errors
+from dkronpy.util.missing import missing_message
 
 WAIT_SECONDS: Final = 10.0
 """How long a request waits for the leader to bring back a job's runs and versions."""
@@ -65,8 +68,7 @@ class TrashRoutes(ContextResource, tag="jobs"):
             raise error
         for error in find_relation_errors(self._mirror, job, visibility.sees_parent) if job.chain else ():
             raise error
-        needed = (reference for reference in sorted(find_references(job)) if reference.kind not in ("address", "mail"))
-        if missing := [*filter(None, map(self._context.provisions.describe_missing, needed))]:
+        if missing := [*self._find_missing(job)]:
             raise HttpError(409, f"job {name!r} can't be brought back: {'; '.join(missing)}")
         written = await self._catalog.jobs.undelete(id, visibility.mark_private_parents(job), by=author_of(request))
         await self._mirror.compiler.compile_pending([job])
@@ -84,6 +86,16 @@ class TrashRoutes(ContextResource, tag="jobs"):
             await self._catalog.trash.purge(id, by=author_of(request))
         return [_describe(record) for _, record in records]
 
+    def _find_missing(self, job: Job) -> Iterator[str]:
+        """Yield a message for each thing that the job needs, and that was deleted after it."""
+        needed = (reference for reference in sorted(find_references(job)) if reference.kind not in ("address", "mail"))
+        yield from filter(None, map(self._context.provisions.describe_missing, needed))
+        for group in job.concurrency_groups:
+            if group not in self._mirror.concurrency_groups:
+                yield missing_message("concurrency group", group)
+        if job.approval and job.approval.role not in self._mirror.roles and job.approval.role not in BUILT_IN_ROLES:
+            yield missing_message("role", job.approval.role)
+
     def _find(self, request: Request, name: str, permission: Permission) -> list[tuple[TrashId, DeletedJob]]:
         access = self._visibility_of(request).access
         return [pair for pair in self._catalog.trash.find(name) if access.allows(permission, name, pair[1].job)]
@@ -91,7 +103,9 @@ class TrashRoutes(ContextResource, tag="jobs"):
     def _require(self, request: Request, name: str) -> list[tuple[TrashId, DeletedJob]]:
         if records := self._find(request, name, Permission.EDIT):
             return records
-        raise HttpError(404, f"there is no deleted job {name[:200]!r} that you may edit: dkron job undelete lists them")
+        raise HttpError(
+            404, f"there is no deleted job {name[:200]!r} that you may edit: GET /v1/deleted-jobs lists them"
+        )
 
 
 def _describe(record: DeletedJob) -> DeletedJobSchema:

@@ -302,6 +302,9 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         tail = output_tail(filters.output_limit, filters.limit)
         shown = deleted is not None and visibility.access.allows(Permission.OUTPUT, deleted.name, deleted)
         items = await describe_with_output(self._context, request, executions, tail, filters.last_line, shown=shown)
+        if filters.last_line and filters.output:
+            lines = [await self._executions.find_line(execution, criteria) for execution in executions]
+            items = [msgspec.structs.replace(item, found_line=line) for item, line in zip(items, lines, strict=True)]
         return responses.respond(request, list(map(_with_start, items)) if started else items, headers=headers)
 
     def _select_jobs(

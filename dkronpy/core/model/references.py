@@ -5,6 +5,7 @@ from typing import Final, Literal, NamedTuple
 from dkronpy.core.model.auth.credentials import find_job_secrets
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL, NotifySettings
+from dkronpy.util.missing import missing_message
 
 type ReferenceKind = Literal["address", "calendar", "channel", "mail", "secret"]
 
@@ -37,4 +38,4 @@ def find_references(job: Job) -> set[Reference]:
 
 
 def unknown_channel_message(name: str) -> str:
-    return f"there is no channel {name!r}: dkron channel set {name} creates it"
+    return missing_message("channel", name)

@@ -17,7 +17,8 @@ from dkronpy.api.base.parameters import PathText
 from dkronpy.api.base.requests import REVALIDATE, matches_etag, redirect_to_dashboard
 from dkronpy.api.base.routing import Resource, route
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.util.manual import read_page
+from dkronpy.features.dashboard.manual_page import render_page
+from dkronpy.util.manual import find_file
 
 # ---- The dashboard's files. Each is read once, and compressed when a browser first asks for it.
 #
@@ -164,9 +165,13 @@ class DashboardRoutes(Resource):
 
     @route("GET /ui/docs/{path:.+}", Permission.NOTHING)
     async def manual(self, request: web.Request, path: PathText) -> web.Response:
-        if (text := await asyncio.to_thread(read_page, f"docs/{path}")) is None:
+        name = f"docs/{path}"
+        if picture := await asyncio.to_thread(find_file, name, ".png"):
+            body = await asyncio.to_thread(picture.read_bytes)
+            return web.Response(body=body, content_type="image/png", headers=_HEADERS)
+        if (page := await asyncio.to_thread(render_page, name, self._files.folder)) is None:
             raise web.HTTPNotFound
-        return web.Response(text=text, headers=_HEADERS)
+        return web.Response(text=page, content_type="text/html", headers=_HEADERS)
 
     @route("GET /ui/{folder}/{path:.+}", Permission.NOTHING)
     async def file(self, request: web.Request, folder: PathText, path: PathText) -> web.Response:

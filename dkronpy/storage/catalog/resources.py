@@ -10,12 +10,13 @@ from dkronpy.core.model.auth.credentials import unknown_secret_message
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.references import Reference, find_references, unknown_channel_message
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.util.missing import missing_message
 from dkronpy.util.plain_text import MAX_LISTED_NAMES
 
 _MAX_WARNINGS: Final = 20
 _NO_MAIL_MESSAGE: Final = (
     "there is no mail server, so messages for the owner go to the default channels, if there are any: "
-    "dkron channel set NAME --mail ADDRESS --host HOST adds a server"
+    "a mail channel adds a server"
 )
 
 
@@ -35,7 +36,7 @@ class ClusterResources:
             case "address":
                 return "notify names the owner, but owner_email is empty: set it"
             case "calendar":
-                return "" if name in self.calendars else f"there is no calendar {name!r}: dkron calendar set creates it"
+                return "" if name in self.calendars else missing_message("calendar", name)
             case "channel":
                 return "" if name in self.channels else unknown_channel_message(name)
             case "mail":

@@ -49,7 +49,7 @@ async def test_apply_keeps_what_was_written_after_its_plan(api: TestClient, kind
 
 async def test_a_group_exists_for_as_long_as_jobs_name_it(api: TestClient) -> None:
     member = job(concurrency_groups=["db"])
-    assert "dkron group set" in await problem(await api.post("/v1/jobs", json=member), 400, "concurrency_groups.0")
+    assert "create it first" in await problem(await api.post("/v1/jobs", json=member), 400, "concurrency_groups.0")
     await problem(await api.post("/v1/apply", json={"jobs": [member]}), 400, "jobs.0.concurrency_groups.0")
     assert (await api.post("/v1/apply", json={"jobs": [member], "dry_run": True, "groups": ["db"]})).status == 200
     await api.put("/v1/groups/db", json={}, raise_for_status=True)

@@ -9,10 +9,12 @@ is bounded or can't overlap another, so matching takes linear time."""
 
 import re
 from collections.abc import Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 EXAMINED_TAIL_BYTES: Final = 8 << 10
+SEARCHED_TAIL_BYTES: Final = 256_000
+"""How far back a line that plainly reports an error still explains a failure. That much is kept by default."""
 
 
 def find_common_cause(output: bytes, node: str, *, remote: bool = False) -> str:
@@ -69,15 +71,35 @@ _LOG_PREFIX_PATTERN: Final = (
 """Timestamps and our own prefix, which would waste room in the subject of a message."""
 _MAX_CANDIDATE_LINES: Final = 100
 """A script often cleans up after its error, and says so."""
+_MAX_LINE_BYTES: Final = 1000
+_PLAIN_ERROR_PATTERN: Final = rb"(?:ERROR|FATAL|CRITICAL|PANIC)\b|(?:[Ee]rror|Exception|[Ff]atal|panic):"
+"""Signs that count anywhere in the output. The weaker ones also occur in the ordinary lines of a long log."""
 
 
 def find_error_line(output: bytes) -> str:
-    """Return the line that best explains a failure: the last of the final lines that looks like an error, or else the
-    very last line. The result is empty if the output has no words."""
+    """Return the line that best explains a failure: the one that reports an error, or else the very last line. The
+    result is empty if the output has no words."""
+    return find_reported_error(output) or next(_worded_lines(output), "").strip()
+
+
+def find_reported_error(output: bytes) -> str:
+    """Return the last of the final lines that looks like an error, or else the last line that plainly is one, or ""."""
+    final = islice(_worded_lines(output), _MAX_CANDIDATE_LINES)
+    errors = chain((line for line in final if re.search(_ERROR_PATTERN, line)), _plain_error_lines(output))
+    return next((line for line in errors if not re.search(_NON_FATAL_PATTERN, line)), "").strip()
+
+
+def _plain_error_lines(output: bytes) -> Iterator[str]:
+    """Yield the lines with a plain sign of an error, the last one first."""
+    is_plain = re.compile(_PLAIN_ERROR_PATTERN).search
+    lines = output[-SEARCHED_TAIL_BYTES:].split(b"\n")
+    for line in islice(filter(is_plain, reversed(lines)), _MAX_CANDIDATE_LINES):
+        yield from (shown for shown in _worded_lines(line[:_MAX_LINE_BYTES]) if is_plain(shown.encode()))
+
+
+def _worded_lines(output: bytes) -> Iterator[str]:
     unprefixed = (re.sub(_LOG_PREFIX_PATTERN, "", line) for line in _significant_lines(output))
-    lines = [*islice((line for line in unprefixed if any(map(str.isalpha, line))), _MAX_CANDIDATE_LINES)]
-    errors = (line for line in lines if re.search(_ERROR_PATTERN, line) and not re.search(_NON_FATAL_PATTERN, line))
-    return next(errors, lines[0] if lines else "").strip()
+    return (line for line in unprefixed if any(map(str.isalpha, line)))
 
 
 def _significant_lines(output: bytes) -> Iterator[str]:

@@ -31,9 +31,7 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
     if subject.request is not None:
         yield _request_section(facts, job, subject.request, title)
         return
-    # A receiver that was notified of the failure only needs to learn that it is over.
-    is_known_recovery = subject.ended > 0 and (facts.was_outage_notified(job) or subject.flapping is not None)
-    execution = job.failed_executions[0] if job.failed_executions and not is_known_recovery else None
+    execution = _shown_execution(facts, job)
     yield MessageSection(
         title,
         text=to_sentence(explain_occasion(facts, job)),
@@ -58,14 +56,19 @@ def job_sections(facts: MessageFacts, job: SubjectFacts, title: str = "") -> Ite
         yield MessageSection(facts=tuple(rows))
 
 
+def _shown_execution(facts: MessageFacts, job: SubjectFacts) -> Execution | None:
+    # A receiver that was notified of the failure only needs to learn that it is over.
+    is_known_recovery = job.subject.ended > 0 and (facts.was_outage_notified(job) or job.subject.flapping is not None)
+    return job.failed_executions[0] if job.failed_executions and not is_known_recovery else None
+
+
 def _request_section(facts: MessageFacts, job: SubjectFacts, request: ApprovalRequest, title: str) -> MessageSection:
     """Say who may answer a run that waits for approval. Its data is only shown to those who sign in."""
     run = f"{job.subject.name} {job.outage.run_id}"
     until = job_time_formatter(job.job, facts.now)(request.until)
     rows = (("Role", request.role), ("Answer by", until))
-    if page := job_url(facts, job):
-        link = MessageLink("Approve or reject", f"{page}/runs/{job.outage.run_id}")
-        return MessageSection(title, facts=rows, links=(link,))
+    if page := run_url(facts, job):
+        return MessageSection(title, facts=rows, links=(MessageLink("Approve or reject", page),))
     commands = (("To see it", "approvals"), ("To approve", "approve"), ("To reject", "reject"))
     return MessageSection(title, facts=(*rows, *((label, f"dkron job {verb} {run}") for label, verb in commands)))
 
@@ -320,10 +323,7 @@ def _build_links(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
     if not facts.public_url or job.job is None:
         return
     page = job_url(facts, job)
-    if execution is not None and execution.state.may_have_run and not execution.is_waiting and not job.is_broken_again:
-        yield MessageLink("Details", f"{page}/executions/{quote(execution.id)}")
-    else:
-        yield MessageLink("Details", page)
+    yield MessageLink("Details", run_url(facts, job))
     if blocker := _blocking_job(job):
         yield MessageLink(f"Open {blocker}", _dashboard_url(facts, blocker))
     if job.acknowledge_url:
@@ -364,6 +364,19 @@ def _execution_to_repeat(job: SubjectFacts, execution: Execution | None) -> Exec
 def job_url(facts: MessageFacts, job: SubjectFacts | None) -> str:
     """Return the dashboard's URL for a job, or else for the overview. Return "" if `public-url` is not set."""
     return _dashboard_url(facts, "" if job is None or job.job is None else job.subject.name)
+
+
+def run_url(facts: MessageFacts, job: SubjectFacts | None) -> str:
+    """Return the URL of the run that a message is about. Without one that is worth a look, it is `job_url`."""
+    page = job_url(facts, job)
+    if not page or job is None or job.job is None:
+        return page
+    if job.subject.request:
+        return f"{page}/runs/{job.outage.run_id}"
+    execution = _shown_execution(facts, job)
+    if execution is None or not execution.state.may_have_run or execution.is_waiting or job.is_broken_again:
+        return page
+    return f"{page}/executions/{quote(execution.id)}"
 
 
 def _dashboard_url(facts: MessageFacts, job: str) -> str:

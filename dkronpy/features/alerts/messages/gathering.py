@@ -17,7 +17,7 @@ from dkronpy.core.model.job import Edit
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.outage import Outage, OutageKind
-from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, find_error_line
+from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, SEARCHED_TAIL_BYTES, find_error_line
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR, describe_signal
 from dkronpy.core.planner.run import Run
@@ -117,7 +117,7 @@ class FactGatherer:
         ran = [execution for execution in facts.failed_executions if execution.state.may_have_run]
         if ran and (facts.has_details or not facts.outage.recovery_due):
             output = await self._read_output(ran[0])
-            shown = last_lines(output) if facts.has_details else ""
+            shown = last_lines(output[-EXAMINED_TAIL_BYTES:]) if facts.has_details else ""
             facts = replace(facts, output=shown, error_line=_find_error_line(ran[0], output))
         if not facts.has_details or not facts.subject.has_outage:
             return facts
@@ -133,7 +133,7 @@ class FactGatherer:
         """Return the end of an execution's output. Poll for it, because it reaches the history after the result."""
         data = b""
         for _ in range(_MAX_OUTPUT_POLLS):
-            output = (await self.history.read_tails([execution.key], tail=EXAMINED_TAIL_BYTES)).get(execution.key)
+            output = (await self.history.read_tails([execution.key], tail=SEARCHED_TAIL_BYTES)).get(execution.key)
             data = b"" if output is None else output.data
             if output is None or output.size >= execution.output_size:
                 break

@@ -16,7 +16,7 @@ from dkronpy.core.schedule.wording import format_span, job_time_formatter
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.alerts.messages import message
-from dkronpy.features.alerts.messages.details import job_sections, job_url, summarize_notes
+from dkronpy.features.alerts.messages.details import job_sections, job_url, run_url, summarize_notes
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts, common_topic
 from dkronpy.features.alerts.messages.faults import fault_section, fault_title, is_resolved
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, write_headline
@@ -144,7 +144,7 @@ def build_payload(id: str, facts: MessageFacts, alert: AlertMessage) -> dict[str
         "channel": notification.channel,
         "title": alert.title,
         "text": message.as_text(alert),
-        "url": job_url(facts, only),
+        "url": run_url(facts, only),
         "job": "" if only is None else only.subject.name,
         "jobs": [_job_json(facts, job) for job in facts.subjects],
         "more": notification.more,
@@ -195,7 +195,7 @@ def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
         "undelivered": subject.undelivered,
         "executions": [_execution_json(execution) for execution in job.run],
         "output": job.output,
-        "url": job_url(facts, job),
+        "url": run_url(facts, job),
         "take_url": job.acknowledge_url,
     }
 

@@ -125,7 +125,7 @@ def assess(
         mismatch = readiness.find_failure(job, states, migration.cut)
     if mismatch is not None:
         status = ComparisonStatus.DIFFERS
-        summary = describe_mismatch(mismatch)
+        summary = _describe_absence(migration, current, mismatch) or describe_mismatch(mismatch)
         notes += [problem] if problem else []
     elif problem:
         status = ComparisonStatus.UNWATCHED
@@ -147,7 +147,7 @@ def assess(
         status = ComparisonStatus.DIFFERS
         summary = _RUNS_NOWHERE_MESSAGE
     counts = sum_counts(machines.values(), migration.cut)
-    return Assessment(status, summary, mismatch, agreed, counts, notes, machines, mismatches)
+    return Assessment(status, summary, mismatch, agreed if fired else 0, counts, notes, machines, mismatches)
 
 
 def agreed_time(machine: model.MachineComparison, since: TimeNs) -> DurationNs:
@@ -233,6 +233,15 @@ def _find_problem(
     if len(unobserved) > stand_ins and not migration.counterpart.nodes:
         return f"There are no records of {', '.join(unobserved[:3])} yet: wait for the next look, or use --log."
     return ""
+
+
+def _describe_absence(migration: Migration, machines: _Machines, mismatch: model.Mismatch) -> str:
+    """Return a summary if no machine has ever had the job. Then the import was wrong, and the tags may be right."""
+    is_about_absence = mismatch.cause in (model.MismatchCause.GONE, model.MismatchCause.NODE_MISSING_THERE)
+    if not is_about_absence or any(machine.present or not machine.absent for machine in machines.values()):
+        return ""
+    where = f" in {migration.counterpart.place}" if migration.counterpart.place else ""
+    return f"The job was never found{where}: import it again from where the old scheduler has it, and for that machine."
 
 
 def _compare_machines(machines: _Machines, unobserved: Sequence[str], stand_ins: int) -> model.Mismatch | None:

@@ -17,7 +17,7 @@ from dkronpy.features.whatif.timeline.tracks import FUTURE_STATE, POSSIBLE_STATE
 
 MAX_OVERLAPS: Final = 50
 MAX_NAMES: Final = 20
-MAX_TIMES: Final = 200
+MAX_TIMES: Final = 300
 Kind = Annotated[str, one_of(*TrackKind)]
 
 
@@ -93,7 +93,7 @@ class ComingOverlapSchema(msgspec.Struct, frozen=True):
     """Up to 20."""
     jobs_total: int
     times: list[TimelinePeriodSchema]
-    """The first 200."""
+    """The first 300."""
     times_total: int
     job: str
     """The job whose fire begins the first of these times."""

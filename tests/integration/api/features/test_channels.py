@@ -235,7 +235,7 @@ async def test_a_channel_says_what_it_lacks(node: ApiNode, api: TestClient, monk
 
 async def test_jobs_name_channels(node: ApiNode, api: TestClient) -> None:
     body = job(notify=["ops"])
-    assert "dkron channel set ops" in await problem(await api.post("/v1/jobs", json=body), 400, "notify.to.0")
+    assert "no channel 'ops'" in await problem(await api.post("/v1/jobs", json=body), 400, "notify.to.0")
     await problem(await api.post("/v1/jobs", json=job(notify="owner")), 400, "notify.to.0")
     await put(api, "ops", 201, mail="ops@example.com")
     await create(api, notify=["ops", "owner"], owner_email="me@example.com")
@@ -259,7 +259,7 @@ async def test_channels_escalate_to_other_channels(api: TestClient) -> None:
         response = await api.put("/v1/channels/ops", json={"webhook": HOOK, "escalate": {"to": to}})
         return await problem(response, 400, f"escalate.to.{len(to) - 1}")
 
-    assert "dkron channel set boss" in await refusal("owner", "boss")
+    assert "no channel 'boss'" in await refusal("owner", "boss")
     await put(api, "boss", 201, webhook=HOOK)
     await put(api, "ops", 201, webhook=HOOK, escalate={"to": ["owner", "boss"]})
     assert "name another channel" in await refusal("ops")

@@ -128,7 +128,7 @@ async def test_jobs_can_only_name_secrets_that_exist(api: TestClient, fields: di
         await api.post("/v1/jobs", json=job(**fields)),
         await api.put("/v1/jobs/job1", json=job(**fields)),
     ):
-        assert "dkron secret set db" in await problem(answer, 400, field)
+        assert "no secret 'db'" in await problem(answer, 400, field)
     await problem(await api.post("/v1/apply", json={"jobs": [job(**fields)]}), 400, f"jobs.0.{field}")
     await put(api, value=VALUE)
     made = await create(api, **fields)

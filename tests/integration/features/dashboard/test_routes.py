@@ -136,7 +136,11 @@ async def test_vary_names_both_the_encoding_and_the_origin(node: ApiNode, web: T
     assert page.headers.getall("Access-Control-Allow-Origin") == ["https://cron.example"]
 
 
-async def test_the_manual_is_served_as_text(web: TestClient) -> None:
-    page = await web.get("/ui/docs/guides/tls.md")
-    assert (page.content_type, (await page.text()).startswith("# Set up TLS")) == ("text/plain", True)
-    assert (await web.get("/ui/docs/..%2fREADME.md")).status == 404
+async def test_the_manual_is_rendered_with_its_pictures(web: TestClient) -> None:
+    page = await web.get("/ui/docs/guides/alerts.md")
+    text = await page.text()
+    assert (page.content_type, '<h1 id="' in text, '<a href="../reference/' in text) == ("text/html", True, True)
+    assert "!--" not in text
+    assert (await web.get("/ui/docs/pictures/overview-light.png")).content_type == "image/png"
+    for outside in ("..%2fREADME.md", "..%2f..%2fdocs%2fpictures%2foverview-light.png"):
+        assert (await web.get(f"/ui/docs/{outside}")).status == 404

@@ -1,21 +1,16 @@
 // Requests to the API of the server that served this page.
 import { fetchPatiently } from './pending.js';
+import { inOwnWords } from './remedies.js';
 import { refused, token } from './session.js';
 
 const base = new URL('../v1/', document.baseURI);
 
-/** The server's advice names routes and commands, which are of no use in the dashboard. */
-export const withoutCommands = (message) => message
-  .replace(/: (PUT \/v1\/\S+|dkron \w+ set \S+) creates it/g, ': create it first')
-  .replace(/dkron channel set NAME [^:]*? adds a server/, 'a mail channel adds a server')
-  .replace(/: GET \/v1\/\S+ lists them| \(--[\w-]+\)/g, '');
-
 /** An error response; `errors` is a list of {field, message}. */
 export class ApiError extends Error {
   constructor(status, problem) {
-    super(withoutCommands(problem.detail || problem.title || `the server answered with ${status}`));
+    super(inOwnWords(problem.detail || problem.title || `the server answered with ${status}`));
     this.status = status;
-    this.errors = (problem.errors ?? []).map((error) => ({ ...error, message: withoutCommands(error.message) }));
+    this.errors = (problem.errors ?? []).map((error) => ({ ...error, message: inOwnWords(error.message) }));
     /** The present name of a job that was asked for by a former one. Only the text of the answer has it. */
     this.newName = status === 404 ? /^job '[^']+' was renamed to '([^']+)'/.exec(this.message)?.[1] : undefined;
   }
@@ -51,11 +46,18 @@ async function answerOf(url, options) {
     return await fetchPatiently(url, options);
   } catch (error) {
     if (error.name === 'AbortError') throw error;
-    throw new Error(options.method === 'GET' ? UNREACHABLE : `${UNREACHABLE} When it is back, check whether the change was made.`, { cause: error });
+    if (options.method === 'GET') throw new Error(UNREACHABLE, { cause: error });
+    throw Object.assign(new Error(`${UNREACHABLE} When it is back, check whether the change was made.`, { cause: error }), { inDoubt: true });
   }
 }
 
-/** Send a request and return the response. Throws ApiError, or another Error if the server can't be reached. */
+/** The statuses with which a server or its proxy says that it doesn't know the outcome, unless it asks for another try. */
+const IN_DOUBT = [500, 502, 503, 504];
+
+/** The errors of a failed request, as forms list them. @param {any} error @returns {{field: string, message: string, inDoubt?: boolean}[]} */
+export const faultsOf = (error) => (error.errors?.length ? error.errors : [{ field: '', message: error.message, inDoubt: error.inDoubt }]);
+
+/** Send a request and return the response. Throws ApiError, or another Error if the server can't be reached. With `inDoubt`, the change may have been made. */
 export async function ask(method, path, { query, body, headers, signal } = {}) {
   const asked = token.value;
   const response = await answerOf(address(path, query), {
@@ -66,6 +68,7 @@ export async function ask(method, path, { query, body, headers, signal } = {}) {
   });
   if (response.ok) return response;
   const error = new ApiError(response.status, await response.json().catch(() => ({})));
+  error.inDoubt = method !== 'GET' && IN_DOUBT.includes(error.status) && !response.headers.has('Retry-After');
   if (error.status === 401) refused(asked, error.message);
   throw error;
 }

@@ -99,11 +99,19 @@ function restart() {
 /** Follow another tab in which somebody has signed out or in. */
 function follow() {
   const present = localStorage.getItem(PERSON);
-  if (present === person) return;
+  if (present === person) return adoptToken();
   person = present;
   sessionStorage.removeItem(TOKEN);
-  if (present === null) lock();
-  else restart();
+  return present === null ? lock() : restart();
+}
+
+/** Use the token with which the same user has signed in again in another tab, to stay. */
+function adoptToken() {
+  const kept = localStorage.getItem(TOKEN);
+  if (kept === null || kept === token.peek()) return;
+  sessionStorage.removeItem(TOKEN);
+  if (locked.peek()) restart();
+  else token.value = kept;
 }
 addEventListener('storage', follow);
 addEventListener('pageshow', follow); // a page that the browser has kept for Back gets no events meanwhile

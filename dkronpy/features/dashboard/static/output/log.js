@@ -18,12 +18,15 @@ export class Log {
   times = null;
   /** Whether numbers count from the first loaded line, because nobody knows how many came before it. */
   relative = false;
+  /** The bytes that are missing between the loaded ones. */
+  missing = 0;
+  /** The offset of the next byte. */
+  next = 0;
   #texts = [];
   #looks = []; // at the beginning of each line
   #look = PLAIN;
   #unended = ''; // the last line, until it is complete
   #characters = 0;
-  #next = 0; // the offset of the next byte
   #gaps = []; // lines that stand for missing bytes
   #search = { word: '', upTo: 0, matches: [] };
 
@@ -39,12 +42,13 @@ export class Log {
   /** Add the text of the bytes from `offset` to before `next`. */
   append(text, offset, next) {
     if (this.from === null) this.from = offset;
-    else if (offset > this.#next) {
+    else if (offset > this.next) {
       this.finish();
+      this.missing += offset - this.next;
       this.#gaps.push(this.end);
-      this.#add(`… ${(offset - this.#next).toLocaleString('en')} bytes are missing here; to keep more, raise retention.output …`);
+      this.#add(`… ${(offset - this.next).toLocaleString('en')} bytes are missing here; to keep more, raise retention.output …`);
     }
-    this.#next = next;
+    this.next = next;
     const lines = text.split('\n');
     lines[0] = this.#unended + lines[0];
     this.#unended = lines.pop();

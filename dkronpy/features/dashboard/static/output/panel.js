@@ -10,6 +10,7 @@ import { attempt } from '../parts/dialog.js';
 import { TextFilter } from '../parts/filters.js';
 import { Icon } from '../parts/icons.js';
 import { isOpen } from '../parts/state.js';
+import { extentOf, isPartial } from './extent.js';
 import { download, useOutput } from './source.js';
 import { Terminal } from './terminal.js';
 
@@ -63,13 +64,15 @@ export function OutputPanel({ path, run, onEnd }) {
     setQuery({ line: log.numberOf(index) });
   };
   const absent = range && linked === null && word === 'ended' && (far || !more) ? `; line ${range[0]} is not here` : '';
+  const size = run.output_size ?? 0;
+  const partial = isPartial(output, size);
   return html`<section class="card flush output" aria-label="Output">
     <div class="output-bar">
-      <h2>Output</h2><span class="muted small grow" role="status">${told(output, live, far)}${absent}</span>
+      <h2>Output</h2><span class="${partial ? 'tone-warn' : 'muted'} small grow" role="status">${extentOf(output, { size, live, far })}${absent}</span>
       <span class="output-tools seek">
         <span class="sought" onKeyDown=${stepToMatch} onInput=${() => line && setQuery({ line: '' })}>
           <${TextFilter} name="find" label="Search the output" placeholder="Search" className="search" />
-          <span class="muted small nowrap" role="status">${find && placeAmong(hits, current, 'line')}</span></span>
+          <span class="muted small nowrap" role="status">${find && placeAmong(hits, current, 'line')}${find && partial && ' in this part'}</span></span>
         ${errors.length > 0 && html`<span class="errors">
           <button type="button" class="button plain" data-key="e" title="Next error (e)" onClick=${() => stepToError(false)}>
             <${Icon} name="alert" />${placeAmong(errors, current, 'error')}<${Icon} name="down" /></button>
@@ -136,15 +139,4 @@ function stampsOf(log, zone) {
     if (!texts.has(time)) texts.set(time, show(time, 'time', zone));
     return `${exact ? '' : '~'}${texts.get(time)}`;
   };
-}
-
-function told({ log, word, error, more }, live, far) {
-  if (word === 'refused') return error;
-  if (word === 'lost') return 'connection lost, reconnecting…';
-  if (word !== 'ended' && !live) return 'loading…';
-  if (log.from === null) return word === 'ended' ? 'no output' : 'no output yet';
-  const state = word === 'ended' ? 'complete' : 'live';
-  if (!log.from || more === null || (more && !far)) return state;
-  const start = `the first ${counted(log.from, 'byte')}`;
-  return `${state}; ${more ? `download it for ${start}` : `${start} are not kept`}${log.relative ? ', and lines count from there' : ''}`;
 }

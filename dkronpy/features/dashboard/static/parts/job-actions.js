@@ -65,3 +65,9 @@ export async function endAfterAsking({ name }) {
   const text = `Ends all runs of ${name} that are running or waiting. Processes get TERM, and KILL if they don’t exit.`;
   if (await confirm(`End ${name}`, text, { action: 'End', danger: true })) await attempt(() => endRuns(name), `Ending ${name}.`);
 }
+
+/** @param {{name: string}} job */
+export async function clearHistory({ name }) {
+  const text = `Delete all finished runs of ${name} with their output, and set its counters to zero? This can’t be undone.`;
+  if (await confirm(`Delete the runs of ${name}`, text, { action: 'Delete', danger: true })) await attempt(() => ask('DELETE', jobPath(name, 'executions')), `The runs of ${name} were deleted.`);
+}

@@ -5,7 +5,9 @@ import { Icon } from './icons.js';
 const STATES = { alive: ['good', 'check', 'Alive'], failed: ['bad', 'cross', 'Down'], leaving: ['warn', 'send', 'Leaving'], left: ['quiet', 'power', 'Left'] };
 
 export function NodeState({ node }) {
-  const [tone, icon, word] = node.drained && node.status === 'alive' ? ['warn', 'pause', 'Drained'] : STATES[node.status] ?? ['quiet', 'question', node.status];
+  const ended = node.revoked && ['quiet', 'lock', node.revoked.removed ? 'Removed' : 'Revoked'];
+  const drained = node.drained && node.status === 'alive' && ['warn', 'pause', 'Drained'];
+  const [tone, icon, word] = ended || drained || (STATES[node.status] ?? ['quiet', 'question', node.status]);
   return html`<span class="state tone-${tone}"><${Icon} name=${icon} />${word}</span>`;
 }
 

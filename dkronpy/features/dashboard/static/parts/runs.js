@@ -44,9 +44,9 @@ export function pastTimeOf(run, zone) {
 
 const whenOf = (run) => run.finished_at ?? run.started_at ?? run.decided_at ?? run.fire_time;
 
-/** Why an execution has its state: what prevented or ended it, or else the last line of its output; then its exit code. */
+/** The line that a search has found. Else why an execution has its state: what prevented or ended it, or else the last line of its output; then its exit code. */
 export function Reason({ run }) {
-  const text = reasonOf(run) || run.last_line;
+  const text = run.found_line || reasonOf(run) || run.last_line;
   const exit = exitOf(run);
   return (text || exit) && html`<div class="reason small">${text && html`<span class=${run.state === 'success' ? 'muted' : ''} title=${text} dir="auto">${text}</span>`}${exit && html`<span class="muted nowrap">${exit}</span>`}</div>`;
 }

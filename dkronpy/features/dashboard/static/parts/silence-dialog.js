@@ -1,7 +1,9 @@
 // The dialog that silences jobs, a node or a channel by name, and what it shares with those that take a failure.
 import { html, useState } from '../lib.js';
 import { post } from '../core/api.js';
-import { givenName, isSignedIn } from '../core/person.js';
+import { overview } from '../core/live.js';
+import { givenName, isSignedIn, personOf } from '../core/person.js';
+import { show } from '../core/time.js';
 import { Dialog, openDialog, toast } from './dialog.js';
 
 // ---- Shared parts
@@ -47,6 +49,14 @@ const EFFECTS = {
   channels: 'This channel gets no messages. The others still do.',
 };
 
+/** When people hear of these jobs again. An acknowledgement holds messages back too, and may outlast the silence. @param {string[]} jobs */
+function afterwards(jobs) {
+  const taken = overview.value?.silences.find((one) => one.taken && one.active && jobs.includes(one.jobs[0]));
+  if (!taken) return 'When the silence ends, people hear what is still broken.';
+  const until = taken.active_until ? ` until ${show(taken.active_until, 'short')}` : '';
+  return `People hear what is still broken once the silence and the acknowledgement have both ended: ${personOf(taken.created_by)} has acknowledged ${taken.jobs[0]}${until}.`;
+}
+
 export const askToSilence = (props) => openDialog(SilenceDialog, props);
 
 /** `kind` says what the `names` are: jobs, nodes or channels. `troubled`: whether it is one job that is broken or flaps. */
@@ -63,7 +73,7 @@ export function SilenceDialog({ kind, names, troubled = false, onClose }) {
     onClose();
   };
   return html`<${RequestDialog} title="Silence ${what}" action="Silence" send=${send} onClose=${onClose}>
-    <p>${EFFECTS[kind]} When the silence ends, people hear what is still broken.${troubled && ' It ends early if the job works again.'}</p>
+    <p>${EFFECTS[kind]} ${afterwards(kind === 'jobs' ? names : [])}${troubled && ' The silence ends early if the job works again.'}</p>
     <${Lengths} legend="How long" lengths=${lengths} chosen=${length} onChoose=${setLength} />
     ${length === 'other' && html`<div class="stack-small"><label for="silence-for">For</label>
       <input id="silence-for" class="input" required placeholder="such as 30m or 3d" value=${other} onInput=${(event) => setOther(event.target.value)} /></div>`}

@@ -31,6 +31,7 @@ export const SETTINGS = {
     { name: 'groups', title: 'Groups', icon: 'groups' },
     { name: 'calendars', title: 'Calendars', icon: 'calendar' },
     { name: 'secrets', title: 'Secrets', icon: 'lock', need: 'edit' },
+    { name: 'cluster', title: 'Cluster', icon: 'settings', need: 'admin' },
     { name: 'access', title: 'Access', icon: 'key', need: 'admin' },
   ],
 };

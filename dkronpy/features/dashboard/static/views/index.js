@@ -20,8 +20,10 @@ const CalendarEditor = lazy(() => import('./editor/calendar.js'), 'CalendarEdito
 const Calendars = lazy(() => import('./calendars/calendars.js'), 'Calendars');
 const Chain = lazy(() => import('./chain/chain.js'), 'Chain');
 const Channel = lazy(() => import('./editor/channel.js'), 'ChannelEditor');
+const ClusterSettings = lazy(() => import('./cluster-settings.js'), 'ClusterSettings');
 const Compare = lazy(() => import('./compare/compare.js'), 'Compare');
 const Comparison = lazy(() => import('./compare/comparison.js'), 'Comparison');
+const DeletedJobs = lazy(() => import('./jobs/deleted.js'), 'DeletedJobs');
 const Editor = lazy(() => import('./editor/editor.js'), 'Editor');
 const Execution = lazy(MOST_USED.run, 'Execution');
 const Groups = lazy(() => import('./groups.js'), 'Groups');
@@ -53,7 +55,7 @@ export const VIEWS = [
 ];
 
 const FORMS = {
-  new: 'jobs', edit: 'jobs', import: 'jobs', channel: 'notifications', silence: 'notifications', maintenance: 'notifications', calendar: 'calendars', role: 'access',
+  new: 'jobs', edit: 'jobs', import: 'jobs', deleted: 'jobs', channel: 'notifications', silence: 'notifications', maintenance: 'notifications', calendar: 'calendars', role: 'access',
 };
 
 /** The name of the entry that a path belongs to. */
@@ -107,6 +109,7 @@ function found({ path, query }) {
       return second ? { component: Job, props: { name: second }, key } : { component: Jobs, props: {}, key };
     case 'new': return { component: Editor, props: { from: query.from, after: query.after }, key: `new ${query.from ?? ''} ${query.after ?? ''}`, need: 'edit' };
     case 'import': return { component: Import, props: {}, key, need: 'edit' };
+    case 'deleted': return { component: DeletedJobs, props: {}, key };
     case 'edit': return { component: second ? Editor : NotFound, props: { name: second }, key, need: 'edit' };
     case 'runs': return { component: Runs, props: {}, key };
     case 'timeline': return { component: Timeline, props: {}, key };
@@ -120,6 +123,7 @@ function found({ path, query }) {
     case 'groups': return { component: Groups, props: {}, key };
     case 'calendars': return second ? { component: Calendar, props: { name: second }, key } : { component: Calendars, props: {}, key };
     case 'calendar': return { component: CalendarEditor, props: { name: second }, key, need: 'edit-all' };
+    case 'cluster': return { component: ClusterSettings, props: {}, key, need: TABS.cluster.need };
     case 'load': return { component: Load, props: {}, key };
     case 'secrets': return { component: Secrets, props: {}, key, need: TABS.secrets.need };
     case 'access': return { component: Access, props: { tab: second }, key: first, need: TABS.access.need };

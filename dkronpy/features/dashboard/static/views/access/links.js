@@ -32,7 +32,7 @@ export function Links() {
   };
   return html`${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">${data.length === 0
-      ? html`<${Empty}>No links. A signed link runs one job without a token: dkron link create makes one.<//>`
+      ? html`<${Empty}>No links. A signed link runs one job without a token. Make one on the job’s page, under More.<//>`
       : html`<div class="scroll"><table class="table as-cards">
         <thead><tr>${['Job', 'Owner', 'Last used', 'State'].map((name) => html`<th key=${name} scope="col">${name}</th>`)}<th scope="col"><span class="unseen">Actions</span></th></tr></thead>
         <tbody>${data.map((link) => html`<tr key=${path(link)}>

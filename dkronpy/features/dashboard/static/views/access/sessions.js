@@ -1,5 +1,5 @@
 // The people who are signed in, with a button that ends their session.
-import { html } from '../../lib.js';
+import { html, useState } from '../../lib.js';
 import { ask, get } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
@@ -7,6 +7,7 @@ import { relative, show } from '../../core/time.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { Card, Empty, Failure } from '../../parts/page.js';
 import { RoleNames } from '../../parts/roles.js';
+import { Aftermath } from './links.js';
 
 export function Sessions() {
   const { data, error, reload } = useLoad((signal) => get('sessions', {}, { signal }), []);
@@ -16,7 +17,14 @@ export function Sessions() {
     if (!(await confirm('End the session', `Sign out ${name}? They can sign in again if the identity provider lets them.`, { action: 'Sign out', danger: true }))) return;
     if (await attempt(() => ask('DELETE', `sessions/${encodeURIComponent(id)}`), `${name} was signed out.`)) reload();
   };
-  return html`${error && html`<${Failure} error=${error} />`}
+  const [gone, setGone] = useState(null);
+  const offboard = async ({ name }) => {
+    const text = `End all sessions and signed links of ${name}, and revoke a token of that name? Also remove them at the identity provider, or they can sign in again.`;
+    if (!(await confirm(`Offboard ${name}`, text, { action: 'Offboard', danger: true }))) return;
+    await attempt(async () => setGone(await (await ask('DELETE', `people/${encodeURIComponent(name)}`)).json()), `${name} was offboarded.`);
+    reload();
+  };
+  return html`${gone && html`<${Aftermath} gone=${gone} />`}${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">${data.length === 0
       ? html`<${Empty}>Nobody is signed in through an identity provider. People who use a token are not listed here.<//>`
       : html`<div class="scroll"><table class="table as-cards">
@@ -26,6 +34,7 @@ export function Sessions() {
           <td class="wide"><${RoleNames} names=${session.roles} /></td>
           <td title=${show(session.created_at)}>${relative(session.created_at)}<span class="muted">, until ${show(session.expires_at, 'short')}</span></td>
           <td title=${session.used_at ? show(session.used_at) : ''}>${session.used_at && `seen ${relative(session.used_at)} from ${session.from}`}</td>
-          <td class="acts"><div class="row"><button type="button" class="button" aria-label="Sign out ${session.name}" onClick=${() => end(session)}>Sign out</button></div></td>
+          <td class="acts"><div class="row"><button type="button" class="button" aria-label="Sign out ${session.name}" onClick=${() => end(session)}>Sign out</button>
+            <button type="button" class="button plain" aria-label="Offboard ${session.name}" onClick=${() => offboard(session)}>Offboard…</button></div></td>
         </tr>`)}</tbody></table></div>`}<//>`}`;
 }

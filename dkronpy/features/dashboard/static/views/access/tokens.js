@@ -4,6 +4,7 @@ import { ask, get, post } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { byPerson } from '../../core/person.js';
+import { href } from '../../core/router.js';
 import { who } from '../../core/session.js';
 import { relative, show } from '../../core/time.js';
 import { Copy } from '../../parts/copy.js';
@@ -25,9 +26,10 @@ export function Tokens() {
   const [gone, setGone] = useState(null);
   const soon = useThrottled(reload, 1000);
   useEvents(['activity'], [], (name) => (name === 'ready' || name === 'activity') && soon());
-  const revoke = async ({ name }) => {
-    const text = `Revoke ${name}? Programs that use it are refused from now on, and its signed links end.`;
-    if (!(await confirm('Revoke the token', text, { action: 'Revoke', danger: true }))) return;
+  const revoke = async ({ name, joins }) => {
+    const text = `Revoke ${name}? ${joins ? 'No more machines can join with it. Those that have joined keep running jobs.' : 'Programs that use it are refused from now on, and its signed links end.'}`;
+    const details = joins?.machines.length > 0 && html`<p>To shut one out, revoke it on its own page:</p><${Machines} names=${joins.machines} />`;
+    if (!(await confirm('Revoke the token', text, { action: 'Revoke', danger: true, details }))) return;
     if (made?.name === name) setMade(null);
     if (await attempt(() => ask('DELETE', `tokens/${encodeURIComponent(name)}`).then((answer) => answer.json()).then(setGone), `${name} was revoked.`)) reload();
   };
@@ -50,15 +52,31 @@ export function Tokens() {
 
 function Table({ tokens, onRevoke }) {
   return html`<div class="scroll"><table class="table as-cards">
-    <thead><tr>${['Token', 'Roles', 'Last used', 'Expires'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}<th scope="col"><span class="unseen">Revoke</span></th></tr></thead>
+    <thead><tr>${['Token', 'Roles, or purpose', 'Last used', 'Expires'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}<th scope="col"><span class="unseen">Revoke</span></th></tr></thead>
     <tbody>${tokens.map((token) => html`<tr key=${token.name}>
       <td class="first"><span class="name">${token.name}</span><div class="muted small" title=${show(token.created_at)}>made ${relative(token.created_at)}${byPerson(token.created_by)}</div></td>
-      <td class="wide"><${RoleNames} names=${token.roles} /></td>
+      <td class="wide">${token.joins ? html`<${Joining} ...${token.joins} />` : html`<${RoleNames} names=${token.roles} />`}</td>
       <td class=${token.used_at ? '' : 'muted'} title=${token.used_at ? show(token.used_at) : ''}>${token.used_at ? `used ${relative(token.used_at)} from ${token.used_from}` : 'never used'}</td>
       <td class=${token.expired ? 'tone-warn' : token.expires_at ? '' : 'muted'} title=${token.expires_at ? show(token.expires_at) : ''}>${token.expires_at
         ? `${token.expired ? 'expired' : 'expires'} ${relative(token.expires_at)}` : 'never expires'}</td>
       <td class="acts"><div class="row"><button type="button" class="button" aria-label="Revoke ${token.name}" onClick=${() => onRevoke(token)}>Revoke</button></div></td>
     </tr>`)}</tbody></table></div>`;
+}
+
+const JOINERS = { server: 'servers', agent: 'agents', outbound: 'machines that dial out' };
+const MOST_MACHINES = 10;
+
+/** What a join token is for. @param {{kind: keyof JOINERS, node: string, tags: Record<string, string>, machines: string[]}} props */
+function Joining({ kind, node, tags, machines }) {
+  const given = Object.entries(tags).map((tag) => tag.join('=')).join(', ');
+  return html`<div>Join token for ${node ? `the machine ${node}` : JOINERS[kind]}${given && `, with ${given}`}</div>
+    ${machines.length > 0 && html`<${Machines} names=${machines} />`}`;
+}
+
+/** @param {{names: string[]}} props */
+function Machines({ names }) {
+  return html`<span class="row">${names.slice(0, MOST_MACHINES).map((name) => html`<a key=${name} class="pill" href=${href(['nodes', name])}>${name}</a>`)}
+    ${names.length > MOST_MACHINES && html`<span class="muted small">and ${names.length - MOST_MACHINES} more</span>`}</span>`;
 }
 
 /** The only time that a token's text is shown. */

@@ -1,6 +1,7 @@
 // How all jobs that move here compare with their old schedulers, the worst first.
 import { html, useState } from '../../lib.js';
 import { may } from '../../core/access.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { counted } from '../../core/words.js';
@@ -96,9 +97,9 @@ function sentenceOf(comparison) {
     case 'here': return [
       `Cut over from ${schedulerOf(comparison)} on ${show(move.cut, 'short')}.`,
       counts.once > 0 && `${counted(counts.once, 'run')} started on exactly one side.`,
-      comparison.status === 'unwatched' && summary,
+      comparison.status === 'unwatched' && inOwnWords(summary),
     ].filter(Boolean).join(' ');
-    default: return summary;
+    default: return inOwnWords(summary);
   }
 }
 

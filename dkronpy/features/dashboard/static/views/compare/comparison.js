@@ -1,9 +1,11 @@
 // How one job compares with its old scheduler.
 import { html, useState } from '../../lib.js';
-import { useAccess } from '../../core/access.js';
-import { jobPath } from '../../core/api.js';
-import { href, route } from '../../core/router.js';
+import { may, useAccess } from '../../core/access.js';
+import { ask, jobPath } from '../../core/api.js';
+import { inOwnWords } from '../../core/remedies.js';
+import { go, href, route } from '../../core/router.js';
 import { show, span } from '../../core/time.js';
+import { attempt, confirm } from '../../parts/dialog.js';
 import { Card, Facts, Failure, Heading } from '../../parts/page.js';
 import { Shown } from '../../parts/state.js';
 import { Why } from '../../parts/why.js';
@@ -32,6 +34,7 @@ export function Comparison({ name }) {
   return html`<${Heading} title=${name} crumbs=${html`<a href=${addressOf()}>Compare</a>`} aside=${comparison && html`<div class="row small">
         <${Shown} ...${STANDINGS[standingOf(comparison)]} /><a href=${href(['jobs', name])}>Open the job</a></div>`}>
       <${GreenAfter} /><${LookNow} onDone=${refresh} />
+      ${comparison?.counterpart && !isSwitching(comparison) && may('admin') && html`<button type="button" class="button" onClick=${() => stopComparing(name)}>Stop comparing…</button>`}
       ${way && html`<button type="button" class="button ${standingOf(comparison) === 'green' ? 'primary' : ''}" onClick=${() => setWish(switchOne(comparison))}>${way.word}</button>`}
     <//>
     <div class="stack comparison">
@@ -41,6 +44,13 @@ export function Comparison({ name }) {
       ${comparison && html`<${Details} comparison=${comparison} />`}
     </div>
     ${wish && html`<${SwitchDialog} wish=${wish} comparisons=${[data]} onClose=${() => setWish((open) => (open === wish ? null : open))} onMoves=${moved} />`}`;
+}
+
+/** @param {string} name */
+async function stopComparing(name) {
+  const text = `Forget where the old scheduler has ${name}, and how the two compare? Both sides stay as they are, and the job can then neither be cut over nor given back.`;
+  if (!(await confirm('Stop comparing', text, { action: 'Stop comparing', danger: true }))) return;
+  if (await attempt(() => ask('DELETE', jobPath(name, 'counterpart')), `${name} is no longer compared.`)) go(['jobs', name]);
 }
 
 function Details({ comparison }) {
@@ -59,7 +69,7 @@ function Standing({ comparison }) {
   const { summary, notes, side, follows, counts, since, watched_until: until, move } = comparison;
   const settled = standingOf(comparison) === 'here' && comparison.status !== 'unwatched' && !follows.length; // it need not become green
   return html`<${Card} title="Comparison"><div class="stack-small">
-    <p class="path">${settled ? `It was cut over from ${schedulerOf(comparison)}, and runs here.` : summary}</p>
+    <p class="path">${settled ? `It was cut over from ${schedulerOf(comparison)}, and runs here.` : inOwnWords(summary)}</p>
     ${notes.map((note) => html`<p key=${note} class="muted path">${note}</p>`)}
     <${Facts} facts=${[
       ['Runs', `${sideOf(comparison)}${side === 'there' ? '; here it is a shadow' : ''}`],
@@ -99,7 +109,7 @@ function Differences({ comparison: { job, differences } }) {
     <tbody>${differences.slice(0, all ? undefined : FIRST).map(({ at, node, kind, message }) => html`<tr key="${at} ${node} ${kind}">
       <td class="nowrap">${show(at)} <${Why} job=${job} at=${at} /></td>
       ${named && html`<td class="nowrap">${node}</td>`}
-      <td class="wide path">${message}</td>
+      <td class="wide path">${inOwnWords(message)}</td>
     </tr>`)}</tbody></table></div>
     ${!all && differences.length > FIRST && html`<p class="pager"><button type="button" class="button" onClick=${() => setAll(true)}>Show ${differences.length - FIRST} more</button></p>`}
   <//>`;

@@ -1,7 +1,8 @@
 // The job editor: a form with a preview and JSON beside it, and a diff before saving.
 import { html, signal, useEffect, useRef, useState } from '../../lib.js';
-import { ask, jobPath, withoutCommands } from '../../core/api.js';
+import { ask, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { go, href, route } from '../../core/router.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { Dialog, toast } from '../../parts/dialog.js';
@@ -96,7 +97,7 @@ function Form({ name, after, opened = null, start, pasted = false }) {
     const { warnings = [] } = await response.json();
     toast(version ? `${version.record.name} was changed.` : `${body.name} was created.`);
     const unseen = warnings.filter(({ field }) => !form.warnings(field).length);
-    unseen.forEach(({ field, message }) => toast(`${body.name} may not do what you mean. ${field}: ${withoutCommands(message)}.`, true));
+    unseen.forEach(({ field, message }) => toast(`${body.name} may not do what you mean. ${field}: ${inOwnWords(message)}.`, true));
     form.release();
     if (continues.current) go(['new'], { after: body.name });
     else go(...pageOf(body.name));

@@ -8,7 +8,7 @@ export function Faults({ errors, attempt, onElsewhere, title = 'Not saved.' }) {
   const [labels, setLabels] = useState({}); // read after the form is drawn, because some errors get their place only then
   useLayoutEffect(() => setLabels(Object.fromEntries(errors.map(({ field }) => [field, labelOf(field)]))), [errors]);
   const lead = (path) => () => leadTo(path) || onElsewhere();
-  return html`<div class="error-box" role="alert" tabindex="-1" ref=${box}>${title}
+  return html`<div class="error-box" role="alert" tabindex="-1" ref=${box}>${errors.some(({ inDoubt }) => inDoubt) ? 'No answer: this may have worked, or not.' : title}
     <ul>${errors.map(({ field, message }) => html`<li key=${field + message}>${field
       ? html`<button type="button" class="link" onClick=${lead(field)}>${labels[field] ?? field}</button>: ` : ''}${message}</li>`)}</ul></div>`;
 }

@@ -1,7 +1,8 @@
 // The state of the form: the draft, its errors, and names for autocompletion.
 import { useEffect, useRef, useState } from '../../lib.js';
-import { ask, get } from '../../core/api.js';
+import { ApiError, ask, faultsOf, get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { go, holdView } from '../../core/router.js';
 import { differences } from '../../parts/difference.js';
 import { confirm, toast } from '../../parts/dialog.js';
@@ -51,7 +52,7 @@ export function useForm(start, editing, pasted) {
   const preview = usePreview(form.draft);
   const executors = useLoad((signal) => get('executors', {}, { signal }), []).data;
   const executor = form.draft.executor in EXECUTORS ? undefined : executors?.find(({ name }) => name === form.draft.executor);
-  const warnings = [...preview.warnings, ...useCommandWarnings(form.draft, executor)];
+  const warnings = [...preview.warnings, ...useCommandWarnings(form.draft, executor)].map((one) => ({ ...one, message: inOwnWords(one.message) }));
   const names = useNames(sought);
   return { ...withPreview(form, preview), names, seek, warnings: finder(warnings), executors, executor };
 }
@@ -94,7 +95,7 @@ export function useSaving(form) {
       if (path) go(path);
     } catch (fault) {
       setBusy(false);
-      form.refuse(fault.errors?.length ? fault.errors : [{ field: '', message: fault.message }]);
+      form.refuse(faultsOf(fault));
     }
   };
   return { busy, save };
@@ -105,15 +106,16 @@ export function useSaving(form) {
  * another. If it has a `tag`, the record must still have that.
  */
 export async function put(kinds, version, { name, ...body }, query = {}) {
+  if (!name) throw new ApiError(400, { errors: [{ field: 'name', message: 'is empty: write a name' }] });
   const headers = version ? version.tag && { 'If-Match': version.tag } : { 'If-None-Match': '*' };
-  const response = await ask('PUT', `${kinds}/${encodeURIComponent(name || ' ')}`, { body, headers, query }).catch((error) => {
+  const response = await ask('PUT', `${kinds}/${encodeURIComponent(name)}`, { body, headers, query }).catch((error) => {
     const taken = !version && [409, 412].includes(error.status); // 409: a built-in role has the name
     if (taken) error.errors = [{ field: 'name', message: `is in use: choose another name, or edit that ${kinds.slice(0, -1)}` }];
     throw error;
   });
   const { warnings = [] } = await response.json();
   toast(`Saved ${name}.`);
-  warnings.forEach(({ field, message }) => toast(`${field}: ${message}.`, true));
+  warnings.forEach(({ field, message }) => toast(`${field}: ${inOwnWords(message)}.`, true));
 }
 
 /** While there are unsaved changes, ask before the view or the page closes. Returns a function that ends this. */

@@ -1,6 +1,6 @@
 // The history of a job's definition, from which earlier versions can be brought back, also after the job was deleted.
 import { html, useState } from '../../lib.js';
-import { ask, get, jobPath } from '../../core/api.js';
+import { ask, faultsOf, get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { personOf } from '../../core/person.js';
 import { go, href } from '../../core/router.js';
@@ -81,7 +81,7 @@ function BringBack({ name, version, now, zone, onClose }) {
       await ask('PUT', jobPath(name), { body, query: source ? { take: 'true' } : {}, headers });
     } catch (error) {
       if (error.status === 412) return setFaults([{ field: '', message: 'Somebody has just changed the job. Close this and look at their change first.' }]);
-      return setFaults(error.errors?.length ? error.errors : [{ field: '', message: error.message }]);
+      return setFaults(faultsOf(error));
     }
     toast(`${name} is as it was on ${time}.`);
     onClose();

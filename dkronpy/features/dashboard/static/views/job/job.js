@@ -8,7 +8,7 @@ import { go, href, replace, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { attempt, toast } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
-import { confirmJobDeletion, endAfterAsking, turn, undelete } from '../../parts/job-actions.js';
+import { clearHistory, confirmJobDeletion, endAfterAsking, turn, undelete } from '../../parts/job-actions.js';
 import { withLastResult } from '../../parts/jobs-table.js';
 import { lazy } from '../../parts/lazy.js';
 import { Menu } from '../../parts/menu.js';
@@ -25,6 +25,7 @@ import { Compared } from './compared.js';
 const JobChanges = lazy(() => import('./changes.js'), 'JobChanges');
 const JobDefinition = lazy(() => import('./definition.js'), 'JobDefinition');
 const JobExplain = lazy(() => import('./explain.js'), 'JobExplain');
+const LinkDialog = lazy(() => import('./link-dialog.js'), 'LinkDialog');
 const RenameDialog = lazy(() => import('./rename.js'), 'RenameDialog');
 const JobRuns = lazy(() => import('./runs.js'), 'JobRuns');
 
@@ -132,7 +133,10 @@ function Actions({ job, allows, changed }) {
       ${allows('edit') && html`<button type="button" onClick=${() => turn(job)}><${Icon} name="power" />${job.disabled ? 'Enable' : 'Disable'}</button>`}
       <a href=${href(['new'], { from: job.name })}><${Icon} name="copy" />Clone</a>
       ${allows('edit') && html`<button type="button" onClick=${() => setQuery({ dialog: 'rename' })}><${Icon} name="pencil" />Rename…</button>`}
+      ${allows('edit') && startsHere(job) && html`<button type="button" onClick=${() => setQuery({ dialog: 'link' })}><${Icon} name="link" />Make a link that runs it…</button>`}
+      ${allows('edit') && html`<button type="button" onClick=${() => clearHistory(job).then(changed)}><${Icon} name="cross" />Delete its runs…</button>`}
       ${allows('edit') && html`<button type="button" class="tone-bad" onClick=${remove}><${Icon} name="trash" />Delete…</button>`}
     <//>`}
+    ${route.value.query.dialog === 'link' && allows('edit') && html`<${LinkDialog} job=${job} onClose=${() => openDialog(false)} />`}
     ${asking && runnable && html`<${RunDialog} job=${job} onClose=${() => openDialog(false)} onDone=${changed} />`}`;
 }

@@ -16,11 +16,13 @@ const empty = computed(() => overview.value?.jobs.total === 0);
 export function Jobs() {
   const filters = filtersOf(route.value.query);
   const [shown, setShown] = useState(false);
+  const deleted = html`<a class="button plain" href=${href(['deleted'])}><${Icon} name="trash" />Deleted jobs</a>`;
   if (empty.value && !Object.keys(filters).length) {
-    return html`<${Heading} title="Jobs">${may('edit') && html`<a class="button" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}<//><${FirstJob} />`;
+    return html`<${Heading} title="Jobs">${deleted}${may('edit') && html`<a class="button" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}<//><${FirstJob} />`;
   }
   return html`
     <${Heading} title="Jobs">
+      ${deleted}
       ${may('edit') && html`<a class="button" href=${href(['import'])}>Import a crontab</a>`}
       ${may('edit') && html`<a class="button primary" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}
     <//>

@@ -15,6 +15,7 @@ import { PeriodFilter } from '../../parts/period.js';
 import { StateFilter } from '../../parts/run-filters.js';
 import { RunPages } from '../../parts/run-pages.js';
 import { SilenceButton, SilenceList, silencesOf } from '../../parts/silences.js';
+import { EndingMenu } from './ending.js';
 import { DrainDialog, Stranded } from './impact.js';
 
 export function Node({ name }) {
@@ -36,8 +37,9 @@ export function Node({ name }) {
   const silences = silencesOf('nodes', name);
   return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['nodes'])}>Nodes</a>`} aside=${node && html`<${NodeState} node=${node} />`}>
       <a class="button" href=${href(['timeline'], { by: 'node', node: name })}>Timeline</a>
-      ${node && html`<${SilenceButton} kind="nodes" name=${name} />`}
-      ${node && may('admin') && html`<button type="button" class="button" onClick=${node.drained ? putBack : () => setQuery({ dialog: 'drain' })}>${node.drained ? 'Undrain' : 'Drain…'}</button>`}
+      ${node && !node.revoked && html`<${SilenceButton} kind="nodes" name=${name} />`}
+      ${node && may('admin') && !node.revoked && html`<button type="button" class="button" onClick=${node.drained ? putBack : () => setQuery({ dialog: 'drain' })}>${node.drained ? 'Undrain' : 'Drain…'}</button>`}
+      ${node && may('admin') && html`<${EndingMenu} node=${node} onChange=${reload} />`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
     ${dialog === 'drain' && node && !node.drained && may('admin') && html`<${DrainDialog} name=${name} onDone=${drained} onClose=${close} />`}
@@ -47,7 +49,8 @@ export function Node({ name }) {
       <div class="halves">
         <${Fold} title="Summary"><${Facts} facts=${[
           ['Role', node.leader ? 'server, leader' : node.server ? 'server' : 'agent'], ['Version', node.version], ['Address', addressOf(node)],
-          ['Away', node.away_since && `since ${show(node.away_since)}`],
+          [node.revoked?.removed ? 'Removed' : 'Revoked', node.revoked && `${show(node.revoked.since)}${byPerson(node.revoked.by)}`],
+          ['Away', !node.revoked && node.away_since && `since ${show(node.away_since)}`],
           ['Running', node.running], ['Starting', node.ordered || ''],
           ['Drained', node.drained && `since ${show(node.drained.since)}${byPerson(node.drained.by)}`],
           ['Limits', limitsOf(node)],

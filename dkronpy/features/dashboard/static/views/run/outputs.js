@@ -1,63 +1,80 @@
 // The difference between the outputs of two executions.
 import { html, useMemo } from '../../lib.js';
-import { align, withoutNoise } from '../../core/alignment.js';
+import { align } from '../../core/alignment.js';
 import { ask, jobPath } from '../../core/api.js';
-import { route, setQuery } from '../../core/router.js';
-import { ms } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { plainText } from '../../output/ansi.js';
 import { isOpen } from '../../parts/state.js';
-import { AlignedLines, countLines, exactly } from '../../parts/text-difference.js';
-
-const BYTES = 512 * 1024; // of the end of each output
-const LINES = 10_000;
-
-const linesOf = (text) => (text ? text.replace(/\n$/, '').split('\n') : []);
+import { AlignedLines, countLines } from '../../parts/text-difference.js';
 
 /**
- * {lines, gap, period}: the end of an execution's output without colours; what it lacks, as the end of a sentence, or '' if it is
- * whole; and the times (ms) at which the execution was decided and has ended.
+ * @typedef {{job_name: string, id: string, state: string, output_size: number}} Execution
+ * @typedef {{start: number, end: number, size: number, text: string}} Part Stored bytes from `start` to `end`. All stored ones end at `size`.
+ * @typedef {{lines: string[], gap: string}} Output Its lines without colours, and what it lacks, as the end of a sentence.
  */
-export async function fetchOutput(run, signal) {
-  let [offset, start, size, bytes] = [-BYTES];
-  do { // an answer ends where bytes are missing
-    const response = await ask('GET', jobPath(run.job_name, 'executions', run.id, 'output'), { query: { offset }, signal });
-    bytes = await response.arrayBuffer();
-    [start, size] = ['X-Output-Start', 'X-Output-Size'].map((name) => Number(response.headers.get(name)));
-    offset = start + bytes.byteLength;
-  } while (offset < size && bytes.byteLength > 0);
-  const all = linesOf(new TextDecoder().decode(bytes));
-  const lines = all.slice(start > 0 && all.length > 1 ? 1 : 0).slice(-LINES).map(plainText); // a cut output begins within a line
-  const end = `its last ${countLines(lines.length)}, numbered from 1`;
-  let gap = '';
-  if (!lines.length && run.output_size > 0) gap = 'is no longer kept';
-  else if (start > Math.max(size - BYTES, 0)) gap = `is only kept in part. This is ${end}`;
-  else if (start > 0 || all.length > LINES) gap = `is too long to compare. This is ${end}`;
-  else if (isOpen(run.state)) gap = 'is still being written';
-  else if (size < run.output_size) gap = 'lacks its end';
-  return { lines, gap, period: [ms(run.decided_at ?? run.started_at), ms(run.finished_at ?? Date.now())] };
+
+// How much of each end of a long output is compared.
+const HEAD_BYTES = 32_000;
+const TAIL_BYTES = 512 * 1024;
+const HEAD_LINES = 2000;
+const TAIL_LINES = 8000;
+
+/** The stored bytes from `offset` to the next gap, but not many more than `most`. @param {Execution} run @param {number} offset @param {number} most @param {AbortSignal} signal */
+async function fetchPart(run, offset, most, signal) {
+  const response = await ask('GET', jobPath(run.job_name, 'executions', run.id, 'output'), /** @type {any} */ ({ query: { offset }, signal }));
+  const [start, size] = ['X-Output-Start', 'X-Output-Size'].map((name) => Number(response.headers.get(name)));
+  const reader = /** @type {ReadableStream<Uint8Array<ArrayBuffer>>} */ (response.body).getReader();
+  const chunks = [];
+  for (let length = 0, next; length < most && !(next = await reader.read()).done; length += next.value.length) chunks.push(next.value);
+  await reader.cancel();
+  const bytes = new Blob(chunks).slice(0, most);
+  return { start, end: start + bytes.size, size, text: await bytes.text() };
 }
 
-/** `outputs`: two results of `fetchOutput`. `titles` name their runs. */
+/** @param {Execution} run @param {AbortSignal} signal @returns {Promise<Part[]>} */
+async function fetchParts(run, signal) {
+  const parts = [await fetchPart(run, -TAIL_BYTES, TAIL_BYTES, signal)];
+  for (let [last] = parts; last.end < last.size && last.end > last.start; parts.push(last)) last = await fetchPart(run, last.end, TAIL_BYTES, signal);
+  if (parts[0].start === 0) return parts;
+  const head = await fetchPart(run, 0, Math.min(HEAD_BYTES, parts[0].start), signal);
+  return head.end <= parts[0].start ? [head, ...parts] : parts;
+}
+
+/** @param {Execution} run @param {AbortSignal} signal @returns {Promise<Output>} */
+export async function fetchOutput(run, signal) {
+  const parts = (await fetchParts(run, signal)).filter(({ text }) => text);
+  const gaps = parts.map(({ start }, place) => start - (parts[place - 1]?.end ?? 0));
+  const text = parts.map((part, place) => (gaps[place] ? `${place ? '\n' : ''}… ${counted(gaps[place], 'byte')} are missing here …\n` : '') + part.text).join('');
+  const all = text ? text.replace(/\n$/, '').split('\n') : [];
+  const surplus = all.length - HEAD_LINES - TAIL_LINES;
+  const lines = (surplus > 0 ? [...all.slice(0, HEAD_LINES), `… ${countLines(surplus)} are left out here …`, ...all.slice(-TAIL_LINES)] : all).map(plainText);
+  let gap = '';
+  if (!lines.length && run.output_size > 0) gap = 'is no longer kept';
+  else if (surplus > 0 || gaps.some(Boolean)) gap = 'is only compared in part. A line marks what is missing, and the numbers skip it';
+  else if (isOpen(run.state)) gap = 'is still being written';
+  else if ((parts.at(-1)?.end ?? 0) < run.output_size) gap = 'lacks its end';
+  return { lines, gap };
+}
+
+/** @param {{outputs: Output[], titles: string[]}} props `titles` name the two runs. */
 export function Outputs({ outputs, titles }) {
-  const exact = route.value.query.noise === 'show';
-  const keyOf = exact ? exactly : (text) => withoutNoise(text, outputs.map(({ period }) => period));
-  const { rows, rough } = useMemo(() => align(outputs[0].lines, outputs[1].lines, keyOf), [outputs, exact]);
+  const { rows, rough } = useMemo(() => align(outputs[0].lines, outputs[1].lines), [outputs]);
   const remarks = [
     ...outputs.map(({ gap }, side) => gap && `The output of ${titles[side]} ${gap}.`),
     rough && 'The outputs differ too much to be aligned, so lines with the same number stand side by side.',
   ].filter(Boolean);
   return html`<section class="card flush outputs" aria-label="Output">
-    <header><h2>Output</h2><span class="muted grow" role="status">${summaryOf(rows)}</span>
-      <label class="check"><input type="checkbox" checked=${!exact} onChange=${() => setQuery({ noise: exact ? '' : 'show' })} />Ignore times, durations and ids</label></header>
+    <header><h2>Output</h2><span class="muted grow" role="status">${summaryOf(rows, outputs.some(({ gap }) => gap))}</span></header>
     ${remarks.map((remark) => html`<p class="remark tone-warn">${remark}</p>`)}
-    <${AlignedLines} key=${exact} rows=${rows} keyOf=${keyOf} />
+    <${AlignedLines} rows=${rows} />
   </section>`;
 }
 
-function summaryOf(rows) {
+/** @param {{kind: string}[]} rows @param {boolean} partial */
+function summaryOf(rows, partial) {
   if (!rows.length) return 'none';
-  const differing = rows.filter((row) => !row.same).length;
-  const noisy = rows.some((row) => row.same && row.before.text !== row.after.text);
-  if (!differing) return noisy ? 'the same, apart from times, durations or ids' : 'the same';
-  return `${countLines(differing)} ${differing === 1 ? 'differs' : 'differ'}`;
+  const [changed, restamped] = ['changed', 'restamped'].map((kind) => rows.filter((row) => row.kind === kind).length);
+  const differ = (/** @type {number} */ count) => `${countLines(count)} ${count === 1 ? 'differs' : 'differ'}`;
+  if (!restamped) return changed ? differ(changed) : `the same${partial ? ', as far as they are compared' : ''}`;
+  return `${changed ? `${differ(changed)}, and ${restamped.toLocaleString('en')} more` : differ(restamped)} only in the time stamp at the start`;
 }

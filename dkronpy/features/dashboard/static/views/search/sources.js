@@ -119,8 +119,6 @@ function inThisView(text) {
 const RECENT = 3;
 const SHORTEST = 3; // characters that are worth a search in the outputs
 const HITS = 20;
-const TAIL = 8000; // bytes of each output in which to look for the line to show
-const ESCAPES = /\x1b\[[0-?]*[ -/]*[@-~]/g;
 
 export async function recentRuns(job, signal) {
   const runs = await get('executions', { job, limit: RECENT, output_size_limit: 0 }, { signal });
@@ -131,11 +129,11 @@ export const searchesOutputs = (text) => text.length >= SHORTEST && may('output'
 
 /** The newest run of each job that has the text in its output. The server gives up after a moment. */
 export async function outputsWith(text, signal) {
-  const response = await ask('GET', 'executions', { query: { output: text, ignore_case: true, limit: HITS, output_size_limit: TAIL }, signal });
+  const response = await ask('GET', 'executions', { query: { output: text, ignore_case: true, limit: HITS, output_size_limit: 0, last_line: true }, signal });
   const runs = await response.json();
   const more = response.headers.has('X-Next-Cursor');
   const results = runs.filter((run, place) => runs.findIndex(({ job_name: job }) => job === run.job_name) === place).slice(0, MOST)
-    .map((run) => ({ ...runResult(run, { find: text }), line: excerpt(run.output.replace(ESCAPES, '').split(/[\r\n]/), [text]) }));
+    .map((run) => ({ ...runResult(run, { find: text }), line: excerpt([run.found_line], [text]) }));
   if (more || runs.length > results.length) results.push({ title: `All runs with “${text}” in their output`, icon: 'search', plain: true, href: href(['runs'], { output: text }) });
   return { title: 'Outputs', results, note: more && runs.length < HITS && 'only the newest were searched' };
 }

@@ -1,9 +1,10 @@
 // Turns a pasted crontab into jobs. The server reads the text; this form adds what a crontab doesn't say.
 import { html, useRef, useState } from '../../lib.js';
 import { may } from '../../core/access.js';
-import { ask, jobPath, post, withoutCommands } from '../../core/api.js';
+import { ask, get, jobPath, post } from '../../core/api.js';
 import { overview } from '../../core/live.js';
 import { useLoad } from '../../core/load.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { href } from '../../core/router.js';
 import { who } from '../../core/session.js';
 import { counted } from '../../core/words.js';
@@ -43,12 +44,16 @@ async function preview({ names, ...draft }, signal) {
   const keys = keysOf(draft.text);
   const numbered = keys.flatMap((key, index) => (key in names ? [[index + 1, names[key]]] : []));
   const answer = await post('crontab/preview', { ...draft, file: undefined, names: Object.fromEntries(numbered) }, { signal });
-  return { ...answer, lines: answer.lines.map((line) => ({ ...line, key: keys[line.number - 1], notes: line.notes.map(withoutCommands) })) };
+  return { ...answer, lines: answer.lines.map((line) => ({ ...line, key: keys[line.number - 1], notes: line.notes.map(inOwnWords) })) };
 }
 
-/** A shadow is linked to its `counterpart`, the line in cron. */
-async function createJob(job, counterpart) {
-  await post('jobs', job, { headers: { 'If-None-Match': '*' } });
+/** The patch that removes all tags of a job. */
+const withoutTags = async (name) => Object.fromEntries(Object.keys((await get(jobPath(name))).tags ?? {}).map((tag) => [tag, null]));
+
+/** A shadow is linked to its `counterpart`, the line in cron. One that `exists` only gets the new link and tags. */
+async function createJob(job, counterpart, exists) {
+  if (exists) await ask('PATCH', jobPath(job.name), { body: { tags: { ...await withoutTags(job.name), ...job.tags } } });
+  else await post('jobs', job, { headers: { 'If-None-Match': '*' } });
   if (counterpart) await ask('PUT', jobPath(job.name, 'counterpart'), { body: counterpart });
 }
 
@@ -68,7 +73,12 @@ function Form({ node, onCreated }) {
   const created = useRef([]); // also those of an attempt that failed halfway
   usePaste((text) => form.change('text', draft.text.trim() ? `${draft.text.trimEnd()}\n${text}` : text));
 
-  const isChosen = (line) => Boolean(line.job) && (ticks[line.key] ?? !(line.existing || atBoot(line)));
+  const compared = useLoad((signal) => (may('admin') ? get('comparisons', {}, { signal }) : Promise.resolve([])), []).data ?? [];
+  const astray = new Set(compared.filter(({ side, status, counts }) => side === 'there' && ['differs', 'unwatched'].includes(status) && !counts.both).map(({ job }) => job));
+  /** If an earlier import has made the line a shadow that never worked, this one corrects it, unless the user gives another name. */
+  const withMends = (line) => (shadow && line.counterpart && astray.has(line.existing) && (draft.names[line.key] ?? line.existing) === line.existing
+    ? { ...line, mends: true, job: { ...line.job, name: line.existing }, errors: line.errors.filter(({ field }) => field !== 'name') } : line);
+  const isChosen = (line) => Boolean(line.job) && (ticks[line.key] ?? (line.mends || !(line.existing || atBoot(line))));
   const tick = (changed, chosen) => {
     setTicks((old) => ({ ...old, ...Object.fromEntries(changed.map(({ key }) => [key, chosen])) }));
     form.forget('line');
@@ -81,12 +91,12 @@ function Form({ node, onCreated }) {
     const fresh = await preview(draft); // what is shown may lag behind the last key
     if (fresh.cron_question) throw refusal([{ field: 'cron', message: 'choose the cron that reads this crontab' }]);
     if (shadow && fresh.system && !draft.file?.startsWith('/')) throw refusal([{ field: 'file', message: 'needs the whole path of the crontab, such as /etc/crontab' }]);
-    const chosen = fresh.lines.filter(isChosen);
+    const chosen = fresh.lines.map(withMends).filter(isChosen);
     const wrong = chosen.flatMap(({ number, errors }) => errors.map(({ field, message }) => ({ field: `line.${number}`, message: `${field} ${message}` })));
     if (wrong.length) throw refusal(wrong);
     for (const line of chosen) {
       const job = { ...line.job, shadow, disabled: beginning === 'disabled' };
-      await createJob(job, shadow && line.counterpart && { ...line.counterpart, place: fresh.system ? draft.file : '' }).catch((fault) => {
+      await createJob(job, shadow && line.counterpart && { ...line.counterpart, place: fresh.system ? draft.file : '' }, line.mends).catch((fault) => {
         reload();
         throw refusal([{ field: `line.${line.number}`, message: `${fault.message} (${jobsInWords(created.current.length)} created before it)` }]);
       });
@@ -101,7 +111,7 @@ function Form({ node, onCreated }) {
     return save(create);
   };
 
-  const lines = (!error && data?.lines) || [];
+  const lines = (!error && data?.lines.map(withMends)) || [];
   const readable = lines.filter((line) => line.job);
   const chosen = readable.filter(isChosen);
   return html`<form class="editor import" onSubmit=${submit} novalidate>
@@ -120,7 +130,7 @@ function Form({ node, onCreated }) {
     <${Differences} lines=${chosen} />
     ${readable.length > 0 && html`<${Beginning} form=${form} chosen=${beginning} onChoose=${setBeginning} system=${data.system} />
     <div class="row deciding">
-      <button type="submit" class="button primary" disabled=${!chosen.length}>Create ${counted(chosen.length, shadow ? 'shadow' : 'job')}</button>
+      <button type="submit" class="button primary" disabled=${!chosen.length}>${chosen.some((line) => line.mends) ? 'Import' : 'Create'} ${counted(chosen.length, shadow ? 'shadow' : 'job')}</button>
     </div>`}
     <${Completions} names=${form.names} />
   </form>`;

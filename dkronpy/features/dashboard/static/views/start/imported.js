@@ -22,7 +22,7 @@ export function Imported({ lines }) {
   const names = html`<p class="row">${lines.map(({ job: { name } }) => html`<a key=${name} href=${href(['jobs', name])}>${name}</a>`)}</p>`;
   if (lines.every(({ job }) => job.shadow)) {
     return html`<div class="stack imported"><${Card} title=""><div class="stack-small">
-      <h2 tabindex="-1" ref=${verdict}>Created ${counted(lines.length, 'shadow')}</h2>
+      <h2 tabindex="-1" ref=${verdict}>${lines.some((line) => line.mends) ? 'Imported' : 'Created'} ${counted(lines.length, 'shadow')}</h2>
       ${names}
       <p>Leave the crontab as it is. Shadows start nothing: they are compared with what cron does. When they agree, cut them over.</p>
       <div class="row"><a class="button primary" href=${href(['compare'])}>Compare with cron</a></div>

@@ -36,7 +36,7 @@ function Line({ line, name, chosen, onTick, onName }) {
     <div>
       <code>${job.metadata.imported_command}</code>
       <p class="small muted">Line ${number}${user && `, as ${user}`}${job.executor_config.payload && ', with the text after % as its input'}</p>
-      ${existing && html`<p class="small tone-warn"><a href=${href(['jobs', existing])}>${existing}</a> already has this command, and stays as it is.</p>`}
+      ${existing && html`<p class="small tone-warn"><a href=${href(['jobs', existing])}>${existing}</a> ${line.mends ? 'is its shadow already. It gets the file and the machine that you choose here.' : 'already has this command, and stays as it is.'}</p>`}
     </div>
     ${errors.length > 0 && html`<p id="line-${number}-fault" class="small error" role="alert">${errors.map(({ field, message }) => `${field} ${message}`).join('; ')}</p>`}
   </li>`;

@@ -14,8 +14,8 @@ const LABEL = 96; // px that a label of the axis needs
 const RANGES = {
   hour: { title: 'Hour', length: HOUR, round: 5 * MINUTE, step: MINUTE },
   day: { title: 'Day', length: DAY, round: HOUR, step: 5 * MINUTE },
-  week: { title: 'Week', length: 7 * DAY, round: DAY, step: 30 * MINUTE },
-  month: { title: 'Month', length: 31 * DAY, round: DAY, step: HOUR },
+  week: { title: 'Week', length: 7 * DAY, round: HOUR, step: 30 * MINUTE },
+  month: { title: 'Month', length: 31 * DAY, round: HOUR, step: HOUR },
 };
 
 export const iso = (time) => new Date(time).toISOString().replace('.000', '');
@@ -26,8 +26,8 @@ export function snapped(time, step, round = Math.round) {
   return round((time + offset) / step) * step - offset;
 }
 
-/** The start of a period that has this time after its first quarter. */
-const startFor = (time, range) => snapped(time - RANGES[range].length / 4, RANGES[range].round, Math.floor);
+/** The start of a period that has this time after its first quarter. It doesn't depend on the viewer's zone, so a link shows everybody the same. */
+const startFor = (time, range) => Math.floor((time - RANGES[range].length / 4) / RANGES[range].round) * RANGES[range].round;
 
 /** {range, start, end, length, step} of the period in the address. Without `from`, it follows the present. */
 export function shownPeriod() {

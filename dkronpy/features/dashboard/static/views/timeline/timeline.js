@@ -3,7 +3,7 @@ import { computed, html, useEffect, useLayoutEffect, useMemo, useRef, useState }
 import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href, route, setQuery } from '../../core/router.js';
-import { now, show } from '../../core/time.js';
+import { ms, now, show } from '../../core/time.js';
 import { Choice, TextFilter } from '../../parts/filters.js';
 import { Icon } from '../../parts/icons.js';
 import { Empty, Failure } from '../../parts/page.js';
@@ -95,9 +95,11 @@ function Rows({ data: { by, rows }, scale, overlaps, move, absence }) {
     return (bar) => (!isComing(bar) ? '' : bar.job === moved ? 'vacated' : toneOf?.(bar));
   }, [moved, absence]);
   const expected = moved ? [...overlaps.filter(({ jobs }) => !jobs.includes(moved)), ...move.after.overlaps] : overlaps;
+  const inGroups = (row) => expected.filter(({ kind, jobs }) => by === 'job' && kind === 'group' && jobs.includes(row.name));
+  const markedUntil = (row) => Math.min(...inGroups(row).filter(({ times, times_total: total }) => total > times.length).map(({ times }) => ms(times.at(-1).to)));
   const marksOf = (row) => [
     ...row.overlaps.map((time) => ({ ...time, kind: by === 'node' ? 'shared' : 'overlap' })),
-    ...expected.filter(({ kind, jobs }) => by === 'job' && kind === 'group' && jobs.includes(row.name)).flatMap(({ times }) => times.map((time) => ({ ...time, kind: 'overlap' }))),
+    ...inGroups(row).flatMap(({ times }) => times.map((time) => ({ ...time, kind: 'overlap' }))),
     row.known_from && { from: scale.start, to: row.known_from, kind: 'unknown' },
     row.known_until && { from: row.known_until, to: scale.end, kind: 'unknown' },
     away && (by !== 'node' || row.name === away.node) && { ...away, kind: 'away' },
@@ -111,6 +113,7 @@ function Rows({ data: { by, rows }, scale, overlaps, move, absence }) {
       <${Label} row=${row} by=${by} />
       <${Track} row=${row} by=${by} scale=${scale} marks=${marksOf(row)} ghosts=${hasMoved(row) ? move.bars : null} fateOf=${fateOf} />
       <${Cut} row=${row} />
+      ${markedUntil(row) < scale.end && html`<p class="tl-cut muted small">The overlaps go on, but are too many to mark after ${show(markedUntil(row), 'short')}.</p>`}
     </li>`)}</ul>
   </div>`;
 }

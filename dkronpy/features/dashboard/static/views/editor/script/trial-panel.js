@@ -39,7 +39,7 @@ export function Trial({ trial, onElsewhere }) {
 /** @param {any} execution @param {string} zone */
 function resultOf(execution, zone) {
   const { node_name: node, started_at: started, finished_at: finished, state } = execution;
-  return [node && `on ${node}`, pastTimeOf(execution, zone), started && finished && elapsed(execution), exitOf(execution), state !== 'killed' && reasonOf(execution)].filter(Boolean).join(' · ');
+  return [node && `on ${node}`, pastTimeOf(execution, zone), started && finished && elapsed(execution), exitOf(execution), state === 'skipped' ? execution.error || reasonOf(execution) : state !== 'killed' && reasonOf(execution)].filter(Boolean).join(' · ');
 }
 
 /**

@@ -1,6 +1,6 @@
 // "Try it": runs the draft once without saving it. trial-panel.js shows the run.
 import { html, useEffect, useRef, useState } from '../../../lib.js';
-import { get, jobPath, post } from '../../../core/api.js';
+import { faultsOf, get, jobPath, post } from '../../../core/api.js';
 import { useLoad } from '../../../core/load.js';
 import { attempt, toast } from '../../../parts/dialog.js';
 import { Icon } from '../../../parts/icons.js';
@@ -65,7 +65,7 @@ export function useTrial(draft, inputsOf) {
       if (latest.left) abandon(started);
       else setAsked({ run: started, essence: essenceOf(draft) });
     } catch (/** @type {any} */ fault) {
-      setAsked({ errors: fault.errors?.length ? fault.errors : [{ field: '', message: fault.message }] });
+      setAsked({ errors: faultsOf(fault) });
     }
   };
   return {
