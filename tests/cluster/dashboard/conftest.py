@@ -1,9 +1,11 @@
 """A server, an agent and a browser, which all tests in this folder share. With --full there are three servers, and the
 browser shows one that doesn't lead."""
 
+import os
 from collections.abc import Generator
 from contextlib import ExitStack
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
@@ -11,7 +13,7 @@ import pytest
 
 from tests.conftest import FULL
 from tests.support.agents.cluster import Cluster, ClusterNode
-from tests.support.features.browser import Browser
+from tests.support.features.browser import PHONE, WIDE, Browser
 from tests.support.packages import install
 from tests.support.waiting import until
 
@@ -87,6 +89,18 @@ class Dashboard:
     def open(self, view: str) -> None:
         """Open a view by the part of its address after `#`."""
         self.browser.open(f"{self.origin}/ui/#{view}")
+
+    def look(self, name: str) -> None:
+        """Save the page in both widths and colour schemes, if DKRONPY_LOOKS names a folder for people to look at."""
+        if not (folder := os.environ.get("DKRONPY_LOOKS")):
+            return
+        for width, height in ((1280, 900), PHONE):
+            for scheme in ("dark", "light"):
+                self.browser.size(width, height)
+                self.browser.colours(scheme)
+                self.browser.script("return new Promise((done) => requestAnimationFrame(() => setTimeout(done)))")
+                self.browser.picture(Path(folder) / f"{name}-{width}-{scheme}.png")
+        self.browser.size(*WIDE)
 
     def job(self, name: str, command: str = "true", **fields: Any) -> Any:
         """Create a shell job through the API."""

@@ -67,3 +67,22 @@ def test_tabs_follow_the_user_and_their_roles(guarded: Guarded) -> None:  # noqa
         assert browser.script("return localStorage.getItem('dkronpy.token')") == ROOT
         browser.open("about:blank")
     assert browser.refused(401) > 0
+
+
+def test_a_locked_tab_takes_the_new_token_of_its_user(guarded: Guarded) -> None:  # noqa: F811
+    browser, tabs = guarded.browser, guarded.browser.driver
+    first = tabs.current_window_handle
+    guarded.open("/jobs")
+    sign_in(browser, guarded.token("eve", "admin"), "eve", stay=True)
+    guarded.call("DELETE", "tokens/eve")
+    browser.shows("was revoked")
+    tabs.switch_to.new_window("tab")
+    try:
+        guarded.open("/jobs")
+        sign_in(browser, guarded.token("eve", "admin"), "eve", stay=True)
+    finally:
+        tabs.close()
+        tabs.switch_to.window(first)
+    browser.click("button", "Sign out eve")
+    browser.find("#token")
+    browser.refused(401)

@@ -26,4 +26,19 @@ def test_a_crontab_becomes_shadows(dashboard):
     assert (job["shadow"], job["disabled"], job["notify"]["output"]) == (True, False, True)
     counterpart = server.call("GET", "/v1/jobs/shadowed/comparison")["counterpart"]
     assert [counterpart[key] for key in ("name", "user", "place")] == ["/opt/shadowed", "root", "/etc/cron.d/shadowed"]
+
+    dashboard.open("/compare/shadowed")
+    browser.click("button", "Look now")
+    browser.find(".heading .state:is(.tone-bad, .tone-warn)")
+    assert not any(words in browser.text() for words in ("narrow the tags", "Agreed for"))
+    dashboard.look("wrong-file")
+    dashboard.open("/import")
+    browser.fill("#field-text", "30 2 * * * root /opt/shadowed\n")
+    browser.click(".mode", "As shadows")
+    browser.fill("#field-file", "/etc/cron.d/corrected")
+    browser.shows("shadowed is its shadow already")
+    dashboard.look("mend-import")
+    browser.click("button", "Import 1 shadow")
+    browser.shows("Imported 1 shadow")
+    assert server.call("GET", "/v1/jobs/shadowed/comparison")["counterpart"]["place"] == "/etc/cron.d/corrected"
     dashboard.delete("shadowed")

@@ -52,14 +52,18 @@ def test_compare_a_failed_run_with_the_last_good_one(dashboard: Dashboard) -> No
     assert browser.find("a", "Compare with previous run").get_attribute("hash").endswith(f"with={first['id']}")
     hand = Hand(browser)
     hand.click("a", "Compare with last good run")
-    browser.shows("Exit code 0 3", "$TO db1 db2", "someone changed command and parameters", "2 lines differ")
+    browser.shows(
+        "Exit code 0 3",
+        "$TO db1 db2",
+        "someone changed command and parameters",
+        "2 lines differ, and 40 more only in the time stamp",
+    )
     assert hand.clicks == 1
     assert changed_lines(browser, "before") == ["sent 1200 rows"]
     assert changed_lines(browser, "after") == ["sent 0 rows", "no space"]
     assert browser.text_of(".outputs .before mark") == "1200"
     browser.find(".difference .after mark", "exit 3")
     browser.click("summary", "The same")
-    browser.click("button", "Show 38 equal lines")
     browser.shows("$PASSWORD {{secret: two-password}}", "signed in with ***", " step 1 ")
     assert "a long password" not in browser.text()
     try:
@@ -72,14 +76,13 @@ def test_compare_a_failed_run_with_the_last_good_one(dashboard: Dashboard) -> No
         browser.size(*WIDE)
         browser.colours("light")
     assert browser.violations() == []
-    browser.click("label", "Ignore times")
-    browser.shows("42 lines differ")
+    dashboard.look("two-runs")
 
     browser.click("a", "Swap sides")
     browser.shows("Exit code 3 0", "$TO db2 db1", "someone changed command and parameters")
     browser.click(".sides .after a", "Pick another run")
     browser.click("a.pick", "Compare")
-    browser.shows("the same, apart from times, durations or ids", "The same definition")
+    browser.shows("40 lines differ only in the time stamp at the start", "The same definition")
     assert browser.script("return location.hash") == f"#/jobs/two/compare/{failed['id']}?with={first['id']}"
 
     dashboard.open("/jobs/two?tab=runs")
@@ -112,7 +115,7 @@ def test_a_comparison_says_what_it_lacks(dashboard: Dashboard) -> None:
     dashboard.open(f"/jobs/lacking/compare/{long}")
     browser.shows(
         "had a definition that is no longer kept",
-        "is only kept in part. This is its last",
+        "is only compared in part",
         "Show 200 of",
         "new 60000",
     )
@@ -122,29 +125,24 @@ def test_a_comparison_says_what_it_lacks(dashboard: Dashboard) -> None:
     dashboard.delete("lacking")
 
 
-def test_what_counts_as_a_difference(dashboard: Dashboard) -> None:
+def test_what_is_dimmed_or_equal(dashboard: Dashboard) -> None:
     dashboard.open("/jobs")
-    alike = [
-        ["2030-01-31T03:00:00.123Z up", "2030-02-01T04:10:07+01:00 up"],
-        ["Thu Jan 31 03:00:00 cron[71]: up", "Fri Feb  1 03:00:09 cron[802]: up"],
-        ["[31/Jan/2030:03:00:00 +0000] GET", "[01/Feb/2030:03:00:01 +0000] GET"],
-        ["wrote dump_20300131-030000.sql in 1m3.5s", "wrote dump_20300201-030002.sql in 950 ms"],
-        ["pid 7 at 1896058800 in /tmp/tmp.Ab3", "pid 81 at 1896145200123 in /tmp/tmp.x9Z"],
-        ["id 123e4567-e89b-12d3-a456-426614174000", "id 00000000-0000-4000-8000-00000000000f"],
-    ]
-    unlike = [
-        ["connecting with timeout=30s", "connecting with timeout=1ms"],
-        ["cutoff 2030-01-31", "cutoff 2030-02-01"],
-        ["deleting before 2029-10-31T03:00:00Z", "deleting before 2029-01-31T03:00:00Z"],
-        ["rows since 1890000000", "rows since 1790000000"],
-        ["sent 12 stones", "sent 13 stones"],
-        ["HTTP 200", "HTTP 503"],
-        ["10.0.0.1:5432", "10.0.0.2:5432"],
-        ["version 16.4", "version 17.0"],
-        ["commit 3fa9c2d81b07", "commit 77e0b1c5a9d2"],
-    ]
-    runs = [[start * 1000, (start + 60) * 1000] for start in (1896058800, 1896145200)]  # 03:00 on these two days
-    same = "arguments[0].filter((pair) => new Set(pair.map((one) => module.withoutNoise(one, arguments[1]))).size < 2)"
-    assert evaluate(dashboard, "core/alignment.js", same, alike + unlike, runs) == alike
+    stamps = ["2030-01-31T03:00:00.123Z", "2030/02/01 04:10:07 +0100", "Thu Jan 31 03:00:00", "[03:00:09]"]
+    values = ["04:10:00 behind", "lag 2030-01-31T03:00:00Z", "2030-01-31 is the cutoff", "1896058800 rows"]
+    lines = [*(f"{stamp} up" for stamp in stamps), *values]
+    assert evaluate(dashboard, "core/alignment.js", "arguments[0].map(module.stampOf)", lines) == stamps + [""] * 4
     reordered = "module.differences({ tags: { a: '1', b: '2' }, retries: 0 }, { tags: { b: '2', a: '1' }, retries: 1 })"
     assert evaluate(dashboard, "parts/difference.js", reordered) == {"retries": {"old": 0, "new": 1}}
+
+
+def test_messages_lose_the_advice_of_other_interfaces(dashboard: Dashboard) -> None:
+    dashboard.open("/jobs")
+    messages = {
+        "there is no role 'a': create it first": "there is no role 'a': create it first, under Settings, Access",
+        "there is no node 'a': GET /v1/nodes lists them": "there is no node 'a'",
+        "there is no channel 'a': dkron channel list shows them": "there is no channel 'a'",
+        "write a time such as 2030-01-15T12:00:00Z": "write a time such as 2030-01-15T12:00:00Z",
+    }
+    given = [*messages, "it was revoked at 2030-01-15T12:00:00.123456789Z"]
+    *said, revoked = evaluate(dashboard, "core/remedies.js", "arguments[0].map(module.inOwnWords)", given)
+    assert (said, "Jan 2030, " in revoked, "." in revoked) == ([*messages.values()], True, False)

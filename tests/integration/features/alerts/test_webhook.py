@@ -37,7 +37,8 @@ async def test_without_a_template_it_says_everything() -> None:
         assert request.headers["Content-Type"] == "application/json"
         said = request.json
         assert (said["event"], said["job"], said["topic"]) == ("failure", "backup", "job backup")
-        assert said["url"] == "https://cron.example.com/ui/#/jobs/backup"
+        page = "https://cron.example.com/ui/#/jobs/backup/executions/1797730200000000000-1-db1"
+        assert said["url"] == said["jobs"][0]["url"] == page
         assert said["jobs"][0]["executions"][0]["exit_code"] == 1
         assert said["jobs"][0]["output"] == '"no" space'
 

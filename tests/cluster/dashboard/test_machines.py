@@ -1,0 +1,50 @@
+"""Adding a machine and shutting it out."""
+
+import pytest
+
+from tests.support.agents.dialling import KEY, Branch, member
+from tests.support.processes import HOST
+from tests.support.waiting import until
+
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
+
+
+def test_a_machine_is_added_outlives_its_token_and_is_revoked(dashboard, make_agent, tmp_path):
+    browser, server = dashboard.browser, make_agent(options=[f"--encrypt={KEY}"]).start()
+    page = f"http://{HOST}:{server.port}/ui/#"
+    browser.open(f"{page}/nodes")
+    browser.click("button", "Add a machine")
+    browser.fill("#field-node", "shop")
+    browser.fill("#field-tags", "role=till")
+    browser.fill("#field-url", f"http://{HOST}:{server.rpc_port}")
+    browser.click("label", "Install it as a service")
+    assert browser.violations() == []
+    dashboard.look("add-machine")
+    browser.click("button", "Show the command")
+    program, command, *options = browser.text_of("dialog pre").split()
+    assert (program, command, "dkron token" in browser.text()) == ("dkron", "agent", False)
+    dashboard.look("join-command")
+    branch = Branch(tmp_path / "branch", options)
+    try:
+        branch.launch()
+        browser.click("button", "Done")
+        browser.find("tr", "role=till")
+        until(lambda: member(server, "shop")["statusText"] == "alive", 60, "it has joined")
+
+        browser.open(f"{page}/access/tokens")
+        browser.shows("Join token for the machine shop, with role=till")
+        dashboard.look("join-token")
+        browser.click("td button", "Revoke")
+        browser.shows("Those that have joined keep running jobs.")
+        dashboard.look("revoke-token")
+        browser.click("dialog a", "shop")
+        browser.click("summary", "More")
+        browser.click("button", "Revoke…")
+        browser.click("dialog button", "Revoke")
+        browser.find(".heading .state", "Revoked")
+        assert "Drain" not in browser.text()
+        assert member(server, "shop")["statusText"] == "left"
+        dashboard.look("revoked")
+    finally:
+        browser.open("about:blank")
+        branch.clean_up()
