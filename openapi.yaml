@@ -8488,7 +8488,7 @@ components:
         times:
           type: array
           items: {$ref: '#/components/schemas/TimelinePeriod'}
-          description: The first 200.
+          description: The first 300.
         times_total: {type: integer}
         job: {type: string, description: The job whose fire begins the first of these times.}
         concurrency:
@@ -9042,6 +9042,7 @@ components:
         earlier_run_id: {type: string, description: The `run_id` of the earlier run that is or was in its way; else empty.}
         last_line: {type: string, description: 'The last line of the output without colours, at most 300 characters. Of a failed run, it
             is the last line that reports an error, if there is one near the end. Only in lists with `last_line`.'}
+        found_line: {type: string, description: The first line with the text that was searched for. Only in lists with `output` and `last_line`.}
         recovered: {type: boolean, description: 'For an execution that did not succeed: whether its job has worked since.'}
         would_run_on:
           type: array
@@ -9670,7 +9671,7 @@ components:
     NewToken:
       type: object
       description: A new token with its text.
-      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, token]
+      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, joins, token]
       properties:
         name: {type: string}
         roles:
@@ -9682,11 +9683,29 @@ components:
         used_at: {type: string, format: date-time, nullable: true, description: 'The last use, shown within five minutes.'}
         used_from: {type: string, description: The address from which it was last used.}
         expired: {type: boolean}
+        joins:
+          type: object
+          description: Null unless it is a join token, which has no roles.
+          required: [kind, node, tags, machines]
+          properties:
+            kind:
+              type: string
+              enum: [server, agent, outbound]
+              description: A server or an agent gets the cluster's key. With `outbound`, an agent dials out with a key of its own.
+            node: {type: string, description: The name that it gives. Empty means any number of machines.}
+            tags:
+              type: object
+              additionalProperties: {type: string}
+            machines:
+              type: array
+              items: {type: string}
+              description: The agents that dial out and have joined with it. They keep their access when the token ends.
+          nullable: true
         token: {type: string, description: 'Its text, which is not shown again.'}
     Node:
       type: object
       description: A node, and the number of its executions.
-      required: [name, address, status, connection, away_since, server, leader, version, tags, drained, limits, running, ordered]
+      required: [name, address, status, connection, away_since, server, leader, version, tags, drained, revoked, limits, running, ordered]
       properties:
         name: {type: string}
         address: {type: string, description: 'Its gossip address, or the host from which it dials out.'}
@@ -9710,6 +9729,15 @@ components:
           properties:
             since: {type: string, format: date-time}
             by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+        revoked:
+          type: object
+          description: Who ended the access of an agent that dials out, and when.
+          required: [since, by, removed]
+          properties:
+            since: {type: string, format: date-time}
+            by: {type: string}
+            removed: {type: boolean, description: 'Whether it was only removed, so that the token of its fleet still works.'}
           nullable: true
         limits:
           type: object
@@ -9750,8 +9778,8 @@ components:
     NodeWithJobs:
       type: object
       description: A node, and the jobs that can run on it.
-      required: [name, address, status, connection, away_since, server, leader, version, tags, drained, limits, running, ordered, jobs,
-        jobs_total]
+      required: [name, address, status, connection, away_since, server, leader, version, tags, drained, revoked, limits, running, ordered,
+        jobs, jobs_total]
       properties:
         name: {type: string}
         address: {type: string, description: 'Its gossip address, or the host from which it dials out.'}
@@ -9775,6 +9803,15 @@ components:
           properties:
             since: {type: string, format: date-time}
             by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+        revoked:
+          type: object
+          description: Who ended the access of an agent that dials out, and when.
+          required: [since, by, removed]
+          properties:
+            since: {type: string, format: date-time}
+            by: {type: string}
+            removed: {type: boolean, description: 'Whether it was only removed, so that the token of its fleet still works.'}
           nullable: true
         limits:
           type: object
@@ -10182,7 +10219,7 @@ components:
     RevokedToken:
       type: object
       description: A revoked token, the links that ended with it, and the access that its holder may still have.
-      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, links, made_tokens, ping_jobs]
+      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, joins, links, made_tokens, ping_jobs]
       properties:
         name: {type: string}
         roles:
@@ -10194,6 +10231,24 @@ components:
         used_at: {type: string, format: date-time, nullable: true, description: 'The last use, shown within five minutes.'}
         used_from: {type: string, description: The address from which it was last used.}
         expired: {type: boolean}
+        joins:
+          type: object
+          description: Null unless it is a join token, which has no roles.
+          required: [kind, node, tags, machines]
+          properties:
+            kind:
+              type: string
+              enum: [server, agent, outbound]
+              description: A server or an agent gets the cluster's key. With `outbound`, an agent dials out with a key of its own.
+            node: {type: string, description: The name that it gives. Empty means any number of machines.}
+            tags:
+              type: object
+              additionalProperties: {type: string}
+            machines:
+              type: array
+              items: {type: string}
+              description: The agents that dial out and have joined with it. They keep their access when the token ends.
+          nullable: true
         links:
           type: array
           items: {$ref: '#/components/schemas/Link'}
@@ -10576,7 +10631,7 @@ components:
     Token:
       type: object
       description: A token of the API, with the names of its roles. Only the response that creates it has its text.
-      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired]
+      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, joins]
       properties:
         name: {type: string}
         roles:
@@ -10588,6 +10643,24 @@ components:
         used_at: {type: string, format: date-time, nullable: true, description: 'The last use, shown within five minutes.'}
         used_from: {type: string, description: The address from which it was last used.}
         expired: {type: boolean}
+        joins:
+          type: object
+          description: Null unless it is a join token, which has no roles.
+          required: [kind, node, tags, machines]
+          properties:
+            kind:
+              type: string
+              enum: [server, agent, outbound]
+              description: A server or an agent gets the cluster's key. With `outbound`, an agent dials out with a key of its own.
+            node: {type: string, description: The name that it gives. Empty means any number of machines.}
+            tags:
+              type: object
+              additionalProperties: {type: string}
+            machines:
+              type: array
+              items: {type: string}
+              description: The agents that dial out and have joined with it. They keep their access when the token ends.
+          nullable: true
     ToldReceiver:
       type: object
       description: Whether one receiver was notified of a job's failure, and why.

@@ -9,6 +9,7 @@ from dkronpy.cli.commands import build_parser, find_positional_words
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
 from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.console.output import OutputFormat, StdoutError, sanitize
+from dkronpy.console.remedies import with_remedies
 from dkronpy.console.streams import discard_output, prepare_streams
 
 _SEE_TEAMS = "See `dkron help docs/guides/teams.md`."
@@ -119,5 +120,6 @@ def _explain_encoding_error(error: UnicodeEncodeError) -> str:
 
 
 def _print_error(message: str, notes: Sequence[str], code: ExitCode) -> ExitCode:
-    sys.stderr.write(f"dkron: {sanitize(message)}\n" + "".join(f"  {sanitize(note)}\n" for note in notes))
+    text = f"dkron: {sanitize(message)}\n" + "".join(f"  {sanitize(note)}\n" for note in notes)
+    sys.stderr.write(with_remedies(text))
     return code

@@ -657,6 +657,8 @@ class Execution(TypedDict):
     last_line: NotRequired[str]
     """The last line of the output without colours, at most 300 characters. Of a failed run, it is the last line that
     reports an error, if there is one near the end. Only in lists with `last_line`."""
+    found_line: NotRequired[str]
+    """The first line with the text that was searched for. Only in lists with `output` and `last_line`."""
     recovered: NotRequired[bool]
     """For an execution that did not succeed: whether its job has worked since."""
     would_run_on: NotRequired[list[str]]
@@ -1443,6 +1445,8 @@ class Token(TypedDict):
     used_from: str
     """The address from which it was last used."""
     expired: bool
+    joins: dict[str, Any] | None
+    """Null unless it is a join token, which has no roles."""
     token: NotRequired[str]
     """Its text, which is not shown again."""
     links: NotRequired[list[Link]]

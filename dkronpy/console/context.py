@@ -15,6 +15,7 @@ from dkronpy.client import DEFAULT_URL, Client
 from dkronpy.client.local_port import UnnamedUrl
 from dkronpy.client.values import Certificates, certificates
 from dkronpy.console.output import Output, OutputFormat, sanitize
+from dkronpy.console.remedies import with_remedies
 from dkronpy.console.terminal import format_time
 from dkronpy.util.plain_text import keep_only_colours
 
@@ -153,7 +154,7 @@ class CommandContext:
 
     def warn(self, text: str) -> None:
         """Print one line to standard error, after the program's name and with control characters escaped."""
-        self.note(f"dkron: {sanitize(text)}")
+        self.note(f"dkron: {sanitize(with_remedies(text))}")
 
     def remark(self, text: str) -> None:
         """Print a line that explains a table: with the table for people, and to standard error for programs."""

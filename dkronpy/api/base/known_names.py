@@ -13,6 +13,7 @@ from dkronpy.core.model.references import may_have_references, unknown_channel_m
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.jobs import parent_errors
 from dkronpy.storage.catalog.writing import JobError
+from dkronpy.util.missing import missing_message
 
 
 class KnownNames(NamedTuple):
@@ -104,7 +105,7 @@ def find_unknown_names(job: Job, old: Job | None, known: KnownNames) -> Iterator
     """Yield (field, message with the fix) for each name in a job that is not known. `old` is the stored job."""
     for index, name in enumerate(job.calendars):
         if name not in known.calendars:
-            yield f"calendars.{index}", f"there is no calendar {name!r}: PUT /v1/calendars/{name} creates it"
+            yield f"calendars.{index}", missing_message("calendar", name)
     for field, name in job.notify.channel_fields:
         if name == OWNER_CHANNEL:
             if not job.owner_email:
@@ -114,12 +115,11 @@ def find_unknown_names(job: Job, old: Job | None, known: KnownNames) -> Iterator
     # Imported jobs and those of earlier releases may name a group without a definition, and may keep it.
     for index, name in enumerate(job.concurrency_groups):
         if name not in known.groups and (old is None or name not in old.concurrency_groups):
-            fix = f"dkron group set {name!r} --max 1 creates it"
-            yield f"concurrency_groups.{index}", f"there is no concurrency group {name!r}: {fix}"
+            yield f"concurrency_groups.{index}", missing_message("concurrency group", name)
     if job.approval and (old is None or old.approval != job.approval):
         role = job.approval.role
         if role not in known.roles and role not in BUILT_IN_ROLES:
-            yield "approval.role", f"there is no role {role!r}: PUT /v1/roles/{role} creates it"
+            yield "approval.role", missing_message("role", role)
     if may_have_references(job):
         used = find_job_secrets(job)
         yield from ((field, unknown_secret_message(name)) for field, name in used if name not in known.secrets)

@@ -41,7 +41,7 @@ def check_name(name: str) -> str:
     if _ASCII_NAME_PATTERN.fullmatch(name):
         return name
     if not name:
-        raise ValueError("is empty: a job needs a name")
+        raise ValueError("is empty: write a name")
     if len(name) > MAX_NAME_CHARS:
         raise ValueError(f"has {len(name)} characters: at most {MAX_NAME_CHARS} are allowed")
     for character in name:

@@ -181,3 +181,16 @@ async def _occurs_before_tail(history: History, execution: Execution, tail: Stor
             return True
         rest = shown[-text.max_match_bytes :] + window[end:]  # a match may span two parts
     return bool(rest) and text.is_in(shown_text(rest + tail.data if offset == tail.start else rest))
+
+
+async def find_line(history: History, execution: Execution, text: Needle) -> str:
+    """Return the first line of the stored output that contains `text`, or ""."""
+    offset = 0
+    rest = b""
+    while (part := await history.read_output(*execution.key, offset=offset, limit=_MAX_LINE_BYTES)).data:
+        window = (rest if part.start == offset else b"") + part.data
+        if text.is_in(shown := shown_text(window)):
+            return next(filter(text.is_in, shown.split(b"\n")), b"").decode(errors="replace")
+        offset = part.start + len(part.data)
+        rest = window.rpartition(b"\n")[2][-_MAX_LINE_BYTES:]
+    return ""

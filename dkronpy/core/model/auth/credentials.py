@@ -16,6 +16,7 @@ import msgspec
 from dkronpy.core.model.job import Job
 from dkronpy.core.values.placeholders import find_secret_names, options_with_secrets
 from dkronpy.core.values.units import DAY, TimeNs
+from dkronpy.util.missing import missing_message
 
 
 class AuthMethod(StrEnum):
@@ -287,4 +288,4 @@ def find_unusable_secrets(env: Mapping[str, str], usable: Container[str]) -> lis
 
 def unknown_secret_message(name: str) -> str:
     # The message is also used for a secret that the caller may not use, so it does not reveal which secrets exist.
-    return f"there is no secret {name[:80]!r}: dkron secret set {name[:80]} creates it"
+    return missing_message("secret", name)
