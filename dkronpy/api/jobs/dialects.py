@@ -17,8 +17,6 @@ class Dialect(Enum):
     """Files, the dashboard, the command line, trials, and the short form on Dkron's route. Mistakes are errors."""
     OFFLINE = auto()
     """Like `OWN`, but without a server. So the options that have a hidden value's marker may have any text."""
-    VERBATIM = auto()
-    """Dkron's route with a condition, which pasted crontabs take. Like `OWN`, but texts are stored as they are."""
     LENIENT = auto()
     """PUT and PATCH without a condition, which Dkron has, too. Like `OWN`, but invalid values that work in Dkron are
     amended, and only the processors of packages must be valid."""
@@ -32,10 +30,6 @@ class Dialect(Enum):
     @property
     def is_foreign(self) -> bool:
         return self in (Dialect.DKRON, Dialect.FOREIGN, Dialect.BACKUP)
-
-    @property
-    def keeps_texts(self) -> bool:
-        return self.is_foreign or self is Dialect.VERBATIM
 
     @property
     def amends(self) -> bool:

@@ -329,12 +329,11 @@ class JobRoutes(ContextResource, tag="jobs"):
 
 def _dialect_of(request: Request, data: JsonObject) -> Dialect:
     """Programs for Dkron send no conditional requests, and no short form. The dashboard and the command line do."""
-    is_conditional = requests.is_conditional(request)
-    if request.method != "POST":
-        return Dialect.OWN if is_conditional else Dialect.LENIENT
-    if is_short(data):
+    if requests.is_conditional(request):
         return Dialect.OWN
-    return Dialect.VERBATIM if is_conditional else Dialect.DKRON
+    if request.method != "POST":
+        return Dialect.LENIENT
+    return Dialect.OWN if is_short(data) else Dialect.DKRON
 
 
 def _without_script(encoded: msgspec.Raw) -> bytes:

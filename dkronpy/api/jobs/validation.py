@@ -95,7 +95,7 @@ def _check(
     data, unreadable = _with_offsets(data)
 
     def complete(job: Job) -> Job:
-        return job if dialect.keeps_texts else _with_own_meaning(job, old, known)
+        return job if dialect.is_foreign else _with_own_meaning(job, old, known)
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
         yield from _executor_errors(job, old, dialect, known)
@@ -130,7 +130,7 @@ def _check(
 
 def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
     """Write into a job what its texts mean here, but not in other schedulers. Texts that `old` has stay as they are."""
-    config = with_stop_line(job.executor, job.executor_config, old.executor_config if old else {})
+    config = with_stop_line(job.executor, job.executor_config, old.executor_config if old else {}, job.intended)
     if config is not job.executor_config:
         job = msgspec.structs.replace(job, executor_config=config)
     return with_env_placeholders(job, old, known.variables or ())

@@ -2,7 +2,7 @@
 everybody sees what will happen, and a node of any release does it."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Final
 
 from dkronpy.core.options.container_commands import find_shell_option
@@ -15,11 +15,14 @@ _SURVIVES_PATTERN: Final = re.compile(r"\|\||\btrap\b")
 """After these, `$?` is read with `set -e`, too."""
 
 
-def with_stop_line(executor: str, config: dict[str, str], old: Mapping[str, str]) -> dict[str, str]:
-    """Return an `executor_config` whose text begins with `set -e`, unless it is the text in the `old` options."""
+def with_stop_line(
+    executor: str, config: dict[str, str], old: Mapping[str, str], intended: Container[str]
+) -> dict[str, str]:
+    """Return an `executor_config` whose text begins with `set -e`, unless it is `intended` as it is, or is the text
+    in the `old` options."""
     option = _find_shell_text(executor, config)
     text = config.get(option, "")
-    if "\n" not in text or text == old.get(option) or has_shebang(text):
+    if "\n" not in text or text == old.get(option) or has_shebang(text) or f"executor_config.{option}" in intended:
         return config
     lines = [line for line in map(str.strip, re.sub(r"\\\r?\n", " ", text).split("\n")) if line and line[0] != "#"]
     if len(lines) < 2 or any(map(_handles_errors, lines)):

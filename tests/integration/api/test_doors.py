@@ -113,12 +113,6 @@ async def test_saving_a_dependent_job_again_is_no_edit_although_its_parent_has_g
     assert (await send(api, "put", stored))["tags"] == stored["tags"]
 
 
-async def test_a_pasted_crontab_keeps_its_lines(api):
-    job = DAILY | shell(command="cd /srv || exit 1\na; b", shell="true")
-    response = await api.post("/v1/jobs", json=job, headers={"If-None-Match": "*"})
-    assert (await response.json())["executor_config"] == job["executor_config"]
-
-
 async def test_a_short_job_without_a_schedule_is_manual(api):
     assert (await send(api, "post", {"name": "a", "command": "date"}))["schedule"] == "@manually"
 

@@ -139,6 +139,7 @@ def test_foreign_and_stored_lines_keep_their_meaning(dialect):
     old = save(dialect, **hosted("shell", command="a\nb", shell=True))
     assert save(command="a\nb", timeout="1m", old=old).executor_config["command"] == "a\nb"
     assert save(command="a\nc", old=old).executor_config["command"] == "set -e\na\nc"
+    assert save(command="a\nc", intended="command").executor_config["command"] == "a\nc"
 
 
 @pytest.mark.parametrize(

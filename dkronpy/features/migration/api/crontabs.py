@@ -100,12 +100,13 @@ class CrontabRoutes(ContextResource, tag="jobs"):
         self, line: PastedLine, visibility: Visibility, known: KnownNames, shared: bool
     ) -> CrontabLineSchema:
         """Validate a line's job. `shared` says that another line has its name."""
-        row = CrontabLineSchema(line.number, line.text, line.job or None, "", [], line.existing or None, line.notes, [])
+        document = _as_written(line.job)
+        row = CrontabLineSchema(line.number, line.text, document or None, "", [], line.existing or None, line.notes, [])
         if line.problem:
             return msgspec.structs.replace(row, errors=[FieldErrorSchema("", line.problem)])
         now = self._now()
         try:
-            job = validate_job(line.job, Dialect.VERBATIM, known, now=now)
+            job = validate_job(document, Dialect.OWN, known, now=now)
         except SpecError as error:
             return msgspec.structs.replace(row, errors=[FieldErrorSchema(*each) for each in error.errors])
         errors = [*self._context.scope_of(visibility).refusals(None, job)]
@@ -121,3 +122,10 @@ class CrontabRoutes(ContextResource, tag="jobs"):
             errors=[FieldErrorSchema(*each) for each in errors],
             counterpart=line.counterpart and line.counterpart.to_document(),
         )
+
+
+def _as_written(job: dict[str, Any]) -> dict[str, Any]:
+    """Return a line's job so that it gets no `set -e` when the dashboard saves it: cron goes on after a failure."""
+    if "\n" not in job.get("executor_config", {}).get("command", ""):
+        return job
+    return job | {"intended": [*job.get("intended", ()), "executor_config.command"]}

@@ -152,3 +152,10 @@ async def test_rejects(api: TestClient, body: Any, field: str) -> None:
 async def test_refuses_blanks_from_a_web_page(api: TestClient) -> None:
     (line,) = await lines(api, "@daily /opt/a\xa0--all")
     assert "write plain blanks" in line["errors"][0]["message"]
+
+
+async def test_a_saved_line_goes_on_after_a_failure_as_in_cron(api: TestClient) -> None:
+    (line,) = await lines(api, "@daily a; b\n", user="shop")
+    response = await api.post("/v1/jobs", json=line["job"], headers={"If-None-Match": "*"})
+    assert "\n" in line["job"]["executor_config"]["command"]
+    assert (await response.json())["executor_config"]["command"] == line["job"]["executor_config"]["command"]
