@@ -6,7 +6,8 @@ import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
+from socketserver import TCPServer
 
 import pytest
 
@@ -31,10 +32,10 @@ def listen(monkeypatch):
 
     def start(user):
         thread.submit(ctypes.CDLL(None).setfsuid, user).result()  # The sockets of this thread belong to that user.
-        server = stack.enter_context(thread.submit(HTTPServer, ("127.0.0.1", 0), Handler).result())
+        server = stack.enter_context(thread.submit(TCPServer, ("127.0.0.1", 0), Handler).result())
         thread.submit(server.serve_forever, 0.01)
         stack.callback(server.shutdown)
-        return f"http://127.0.0.1:{server.server_port}", tokens
+        return f"http://127.0.0.1:{server.server_address[1]}", tokens
 
     with ThreadPoolExecutor(1) as thread, ExitStack() as stack:
         yield start
