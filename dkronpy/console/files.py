@@ -3,7 +3,9 @@
 import os
 import re
 import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Final
 
@@ -11,6 +13,7 @@ from dkronpy.console.context import UsageError
 from dkronpy.util.files.text import STANDARD_INPUT, decode_text, read_bytes
 
 _DOCUMENT_SUFFIXES: Final = (".yml", ".yaml", ".json")
+_MAY_READ_FILES: Final = ContextVar("may_read_files", default=True)
 _FILE_NAME_PATTERN: Final = r"-|(~|\.\.?)?/.*|\S+\.(txt|json|ya?ml|xml|csv|conf|env|pem|key|sql|sh|py)"
 
 
@@ -36,10 +39,19 @@ def display_name(name: str) -> str:
     return STANDARD_INPUT if name == "-" else name
 
 
+@contextmanager
+def refusing_files() -> Generator[None]:
+    """Let only standard input be read in the block, for input from somebody who must not see this machine's files."""
+    with _MAY_READ_FILES.set(False):
+        yield
+
+
 def read_data(name: str) -> bytes:
     """Return the file's content. Raises OSError and ValueError."""
     if name == "-":
         return read_bytes(sys.stdin.buffer)
+    if not _MAY_READ_FILES.get():
+        raise UsageError(f"{name} is not read for an assistant: write the text itself, as `script: |` does")
     with Path(name).open("rb") as file:
         return read_bytes(file)
 

@@ -45,6 +45,7 @@ COMMANDS_BY_PAGE: Final = {
     "guides/external-jobs": "record|job ping",
     "guides/alerts": "channel|channel set|notification",
     "guides/silences": "silence|job silence|job ack|node silence|channel silence",
+    "guides/assistants": "mcp",
     "guides/secrets": "secret|secret set",
     "guides/teams": "role|role create|token|token create",
     "guides/single-sign-on": "session",
