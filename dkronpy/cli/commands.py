@@ -56,7 +56,14 @@ _MODULES_BY_SECTION: Final[dict[str, dict[str, str]]] = {
         "report": "runs.report",
         "exporter": "cluster.exporter",
     },
-    "tools": {"check": "check", "shell": "shell", "completion": "completion", "version": "tools", "help": ""},
+    "tools": {
+        "check": "check",
+        "shell": "shell",
+        "mcp": "mcp",
+        "completion": "completion",
+        "version": "tools",
+        "help": "",
+    },
 }
 """The module of each command, below `dkronpy.cli`, grouped as in `dkron help --all`. Each defines `add_commands`.
 The features add their own commands to these sections."""
@@ -151,10 +158,10 @@ def find_positional_words(argv: Sequence[str]) -> list[str]:
 
 
 def show_help(context: CommandContext, arguments: argparse.Namespace) -> int | None:
-    if arguments.words and arguments.words[0].startswith("docs/"):
-        from dkronpy.util.manual import read_page
+    if arguments.words and arguments.words[0].startswith(("docs/", "deploy/")):
+        from dkronpy.util.manual import read_shipped_file
 
-        if (text := read_page(arguments.words[0].partition("#")[0])) is None:
+        if (text := read_shipped_file(arguments.words[0].partition("#")[0])) is None:
             raise UsageError(f"the manual has no page {arguments.words[0]}: `dkron help docs/README.md` lists them")
         context.output.write(text)
         return None

@@ -1,12 +1,24 @@
 """Reads the manual. The package ships it, so that a page that a message names can be opened on any installation."""
 
 import re
+from functools import cache
 from pathlib import Path
 from typing import Final
 
 _PACKAGE: Final = Path(__file__).parents[1]
 _COMMENT_PATTERN: Final = re.compile(r"^ *<!--.*?--> *\n+", re.MULTILINE | re.DOTALL)
 """Comments are for the tests and the generators."""
+_MONITORING_FILES: Final = ("deploy/grafana/dkron.json", "deploy/prometheus/alerts.yml")
+
+
+@cache
+def list_pages() -> list[str]:
+    return sorted(page.relative_to(_PACKAGE).as_posix() for page in (_PACKAGE / "docs").rglob("*.md"))
+
+
+def read_shipped_file(name: str) -> str | None:
+    """Return a page, or a file that a page tells the reader to load into another program."""
+    return (_PACKAGE / name).read_text("utf-8") if name in _MONITORING_FILES else read_page(name)
 
 
 def read_page(name: str) -> str | None:
