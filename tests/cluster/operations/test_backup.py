@@ -50,7 +50,7 @@ def test_moving_from_embedded_to_etcd(agent: Agent, witness: Witness, tmp_path: 
     place = tmp_path / "etcd"
     place.mkdir()
     with Etcd(place) as etcd:
-        dkron("restore", str(file), *etcd.options)
+        dkron("restore", str(file), "--catch-up", *etcd.options)
         assert "is not empty" in dkron("restore", str(file), *etcd.options, code=1)
         agent.options = etcd.options
         agent.start()
@@ -68,7 +68,7 @@ def test_moving_from_embedded_to_etcd(agent: Agent, witness: Witness, tmp_path: 
 
 
 def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[..., Agent], tmp_path: Path) -> None:
-    """The backup can be taken while the server runs. After the restore, the fires since the backup are caught up."""
+    """The backup can be taken while the server runs. The fires since then only run again with the command that is named."""
     file = tmp_path / "backup"
     agent.job("tick", "true", schedule="@every 1s", catchup={"window": "1h"})
     until(lambda: len(agent.executions("tick")) >= 2, 60, "the job runs")
@@ -77,7 +77,7 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     until(lambda: len(agent.executions("tick")) >= 5, 60, "the job continues")
     agent.kill()
     other = make_agent("other")
-    dkron("restore", str(file), f"--data-dir={other.data}")
+    command = dkron("restore", str(file), f"--data-dir={other.data}").splitlines()[-1].split()
     other.start()
 
     def groups() -> list[int]:
@@ -88,6 +88,10 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     found = groups()
     assert before <= set(found)
     assert {after - before for before, after in pairwise(found)} == {1}
+    unknown = [run for run in other.executions("tick") if run["reason"] == "unknown_outcome"]
+    assert len(unknown) >= 2
+    assert command[:4] == ["dkron", "job", "backfill", "tick"]
+    assert f"{len(unknown)} fires of tick will run" in other.dkron(*command[1:])
 
 
 def test_runs_since_the_backup_keep_their_state_and_nothing_follows_twice(
@@ -100,7 +104,7 @@ def test_runs_since_the_backup_keep_their_state_and_nothing_follows_twice(
     before = len(fires(witness))
     until(lambda: len(fires(witness)) >= before + 3, 60, "the job runs")
     assert agent.terminate() == 0
-    dkron("restore", str(file), "--overwrite", f"--data-dir={agent.data}")
+    dkron("restore", str(file), "--overwrite", "--catch-up", f"--data-dir={agent.data}")
     restored = time.time()
     agent.start()
     until(lambda: fires(witness)[-1] > restored + 1, 60, "the job continues")

@@ -84,7 +84,25 @@ async def test_a_single_use_link_answers_again_and_stays_secret(node: ApiNode, a
     assert "the-key" not in stored
 
 
-async def test_only_an_effect_uses_up_a_key(node: ApiNode, api: TestClient) -> None:
+async def test_a_write_that_changed_nothing_does_not_bring_the_job_back_later(node: ApiNode, api: TestClient) -> None:
+    await api.put("/v1/jobs/job1", json=job())
+    revision = node.mirror.jobs["job1"].revision
+    await sent(api, "PUT", "/v1/jobs/job1", job())
+    assert node.mirror.jobs["job1"].revision == revision
+    await api.delete("/v1/jobs/job1")
+    await problem(await api.put("/v1/jobs/job1", json=job(), headers=KEY), 410)
+    assert "job1" not in node.mirror.jobs
+
+
+async def test_a_backfill_without_fires_uses_up_its_key(node: ApiNode, api: TestClient) -> None:
+    await ready(node, api)
+    request = "POST", "/v1/jobs/job1/backfill", {"from": at(4), "to": at(5)}
+    first, _ = await sent(api, *request)
+    assert first[2]["fires"] == []
+    assert await sent(api, *request) == (first, True)
+
+
+async def test_a_refused_request_does_not_use_up_a_key(node: ApiNode, api: TestClient) -> None:
     await problem(await api.post(RUN, headers=KEY), 404)
     await create(api)
     lose_next_answer(node)

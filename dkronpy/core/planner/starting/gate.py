@@ -187,7 +187,7 @@ class _Rule(NamedTuple):
 _WITH_WINDOW: Final = (Start.AUTOMATIC, Start.RETRY)
 """Other starts wait without a limit, because no later run makes up for them."""
 RULES: Final = (
-    _Rule(_deleted, ExecutionState.SKIPPED, (Start.AUTOMATIC,)),
+    _Rule(_deleted, ExecutionState.SKIPPED),
     _Rule(_disabled, ExecutionState.SKIPPED, (Start.AUTOMATIC, Start.PAST_STEP)),
     _Rule(_already_succeeded, ExecutionState.SKIPPED, (Start.AUTOMATIC,)),
     _Rule(_approval_void, ExecutionState.SKIPPED),
