@@ -68,7 +68,8 @@ def test_moving_from_embedded_to_etcd(agent: Agent, witness: Witness, tmp_path: 
 
 
 def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[..., Agent], tmp_path: Path) -> None:
-    """The backup can be taken while the server runs. The fires since then only run again with the command that is named."""
+    """The backup can be taken while the server runs. The fires since then only run again with the command that is
+    named."""
     file = tmp_path / "backup"
     agent.job("tick", "true", schedule="@every 1s", catchup={"window": "1h"})
     until(lambda: len(agent.executions("tick")) >= 2, 60, "the job runs")

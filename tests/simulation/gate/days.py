@@ -3,6 +3,7 @@
     python -m tests.simulation.gate.days FIRST-SEED COUNT
 
 prints the findings by kind."""
+# ruff: noqa: T201
 
 import copy
 import heapq
@@ -35,6 +36,7 @@ DEFAULT_WINDOWS = {
     "50 1-23/4 * * *": 2 * HOUR,
     "55 * * * *": HOUR // 2,
 }
+APPROVAL = ApprovalPolicy("finance", 8 * HOUR)
 CLOSED = Calendar(all_jobs=True, blackouts=(Blackout(start=0, end=2**62),))
 
 
@@ -62,10 +64,12 @@ class Days(Absences):
         actions = (
             *(self._outage, self._outage, self._pause, self._close, self._edit_work, self._edit_work, self._edit_times),
             *(self._disable, self._trash, self._absence, self._absence, self._request, self._backfill),
+            self._edit_approval,
         )
         for _ in range(45):
             self._at(self.draw.randrange(START, END), self.draw.choice(actions))
         self._at(self.draw.randrange(START, END - DAY), self._back_up)
+        self.store.cursor = self.scheduler.cursor
 
     def _at(self, time, action):
         heapq.heappush(self._script, (time, next(self._order), action))
@@ -96,7 +100,7 @@ class Days(Absences):
             catchup=Catchup(draw.choice((None, None, 6 * HOUR)), draw.choice((CatchupPolicy.ALL, *CatchupPolicy))),
             retries=draw.choice((0, 2)),
             retry=RetryPolicy(initial=draw.choice((MINUTE, 40 * MINUTE))),
-            approval=draw.choice((None, None, None, None, ApprovalPolicy("finance", 8 * HOUR))),
+            approval=draw.choice((None, None, None, None, APPROVAL)),
         )
         self._write(job)
 
@@ -131,6 +135,9 @@ class Days(Absences):
 
     def _edit_work(self):
         self._change(self._job().name, executor_config={"command": f"saved at {self.now}"})
+
+    def _edit_approval(self):
+        self._change(self._job().name, approval=self.draw.choice((None, APPROVAL)))
 
     def _edit_times(self):
         self._change(self._job().name, blackouts=self._draw_blackouts())

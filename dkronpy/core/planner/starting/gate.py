@@ -140,6 +140,14 @@ def _other_work(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker 
     return None
 
 
+def _lacks_approval(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    """An edit counts before it is adopted, also for a late fire from a time when the job needed no approval."""
+    newest = _newest(scheduler, job, run) or job
+    if newest.approval is not None and job.approval is None:
+        return Blocker(Reason.JOB_CHANGED)
+    return _approval_void(scheduler, newest, run)
+
+
 def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
     has_parents = job.parents or (run.origin is not None and run.origin.parents)
     if has_parents and run.origin is not None and (missing := describe_missing_data(run, job, scheduler.env)):
@@ -190,7 +198,7 @@ RULES: Final = (
     _Rule(_deleted, ExecutionState.SKIPPED),
     _Rule(_disabled, ExecutionState.SKIPPED, (Start.AUTOMATIC, Start.PAST_STEP)),
     _Rule(_already_succeeded, ExecutionState.SKIPPED, (Start.AUTOMATIC,)),
-    _Rule(_approval_void, ExecutionState.SKIPPED),
+    _Rule(_lacks_approval, ExecutionState.SKIPPED),
     _Rule(_missing_data, ExecutionState.SKIPPED),
     _Rule(_trial_restore, ExecutionState.SKIPPED),
     _Rule(_restored, ExecutionState.MISSED),

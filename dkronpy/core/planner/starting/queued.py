@@ -134,10 +134,13 @@ def _current_runs(scheduler: SchedulerState, name: str) -> list[Execution]:
 
 
 def _find_replaced(scheduler: SchedulerState, job: Job) -> tuple[Execution, Execution] | None:
-    """Return a queued run that a newer one replaces, and that one. Under `queue_newest`, a fire replaces none."""
+    """Return a queued run that a newer one replaces, and that one. Under `queue_newest`, a fire replaces none, and late
+    runs take turns."""
     runs = sorted(_current_runs(scheduler, job.name), key=lambda run: run.decided)
-    may_be_fire = job.concurrency is not Concurrency.QUEUE_NEWEST
-    newer = [run for run in runs[1:] if may_be_fire or run.trigger is not Trigger.SCHEDULE]
+    newer = runs[1:]
+    if job.concurrency is Concurrency.QUEUE_NEWEST:
+        runs = [run for run in runs if not (run.lateness and job.catchup.policy is CatchupPolicy.ALL)]
+        newer = [run for run in runs[1:] if run.trigger is not Trigger.SCHEDULE]
     return (runs[0], newer[-1]) if newer else None
 
 
