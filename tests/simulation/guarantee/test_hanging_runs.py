@@ -237,7 +237,7 @@ def test_the_backlogs_of_a_dead_host_expire_so_that_edits_and_renames_go_on(worl
         world.take_lead()
     else:
         world.add_calls("dead", 40, disabled=True)
-    world.advance(43 * SECOND)
+    world.advance((62 if changes_leader else 43) * SECOND)  # A new leader's backlogs reach up to its start.
     assert world.scheduler.admission.has_too_many_runs
     assert plan_last_batch(world.scheduler) is not None
     end_hanging_runs(world)

@@ -256,7 +256,7 @@ def test_other_jobs_stay_on_time_while_a_late_burst_is_edited(bottleneck: Bottle
         world.max_parts = 29
     world.advance(10 * SECOND)
     for job in burst:
-        world.put(replace(job, disabled=True))
+        world.put(replace(job, schedule="@manually"))
     world.advance(2 * SECOND)
     if changes_leader:
         world.crash()
@@ -379,7 +379,8 @@ def test_a_second_pause_does_not_release_the_waiting_fires_of_the_first(window: 
         world.take_lead()
     world.advance(15 * SECOND)
     world.finish()
-    assert sum(record.count for record in world.history.values() if record.reason == Reason.PAUSED) == 6 * 60
+    skipped = (record for record in world.history.values() if record.state is ExecutionState.SKIPPED)
+    assert sum(record.count for record in skipped if record.reason == Reason.PAUSED) == 6 * 60
     check_all(world)
 
 

@@ -43,7 +43,8 @@ class DueFires:
         self.ends_batch = False
         """Whether the batch should take no more turns, because a rename needs one that ends with a second."""
         lag = now - MAX_LAG_IN_ORDER_NS
-        is_late = scheduler.planning_since <= lag and scheduler.timeline.is_due(lag)
+        has_just_begun = scheduler.planning_since > lag and not scheduler.pending_adoptions
+        is_late = not has_just_begun and scheduler.timeline.is_due(lag)
         self.in_order = not (is_late or scheduler.fair_queue.deferred)
         self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         """What is noted for late fires, if the cluster is behind."""
