@@ -128,5 +128,5 @@ def running_placeholder(run: Execution) -> Execution:
 
 
 def _past_origin(run: Execution) -> TriggerOrigin | None:
-    """Return what marks a run of a backfill or a rerun, which a job's concurrency treats differently."""
-    return TriggerOrigin(chain=run.chain) if run.is_for_past else None
+    """Return what marks a run of a backfill, a rerun or a late chain, which a job's concurrency treats differently."""
+    return TriggerOrigin(chain=run.chain) if run.is_for_past or (run.origin and run.lateness) else None
