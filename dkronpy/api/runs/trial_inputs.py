@@ -12,8 +12,10 @@ from dkronpy.api.runs.routes import parse_run_id
 from dkronpy.core.model.dependency import Parent, ParentOutcome
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ExecutionState, ParentRun
-from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record
+from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ExecutionState, ParentRun, SharedContext
+from dkronpy.core.planner.chains.conditions import is_step_after, meets, parent_status
+from dkronpy.core.planner.chains.parent_runs import as_parent_step, fit_into_record
+from dkronpy.core.planner.chains.sharing import merge_shared
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.storage.history.rules import FAILED_STATES
 
@@ -30,6 +32,7 @@ class TrialInputs(ContextUser):
         """Return the trigger with the times and the parents' results that the job's run `run_id` had. The other parents
         give their newest results. Parents whose output the caller may not read are left out."""
         chain = None
+        shared = None
         earlier: dict[str, ParentRun] = {}
         if run_id:
             run = await RelatedRunReader(self._context).read_run(job.name, parse_run_id(str(run_id)))
@@ -37,6 +40,7 @@ class TrialInputs(ContextUser):
                 raise invalid("inputs_of", "the job has no such run: name one that is still kept, or none")
             chain = ChainContext(run.first.chain_time, past_time=run.first.scheduled_time)
             earlier = {parent.job: parent for parent in run.origin.parents} if run.origin else {}
+            shared = run.first.shared
         if job.dependency is None:
             return replace(trigger, chain=chain)
         hidden = visibility.with_hidden_output(job.parents)
@@ -47,6 +51,11 @@ class TrialInputs(ContextUser):
             del runs[1:]
         if runs and chain is None:
             chain = ChainContext(runs[0].chain.time, past_time=runs[0].chain.past_time)
+        shared = shared or merge_shared(
+            [run for run in runs if is_step_after(job, self._mirror.definitions.get(run.job))]
+        )
+        if chain is not None and shared is not None:
+            chain = replace(chain, shared=_without_hidden(replace(shared, env={}), visibility))
         return replace(trigger, chain=chain, parents=fit_into_record([replace(run, chain=NO_CHAIN) for run in runs]))
 
     async def _find_newest(self, parent: Parent) -> ParentRun | None:
@@ -54,9 +63,15 @@ class TrialInputs(ContextUser):
         executions, _ = await self._executions.newest(query, _MAX_SEARCHED_EXECUTIONS)
         for run_id in dict.fromkeys(execution.run_id for execution in executions):
             run = await RelatedRunReader(self._context).read_run(parent.job, run_id)
-            if run is not None and run.is_complete and parent.on.is_met(success=run.succeeded):
-                return as_parent_run(run, self._mirror.definitions.get(parent.job))
+            if run is not None and run.is_complete and meets(parent.on, parent_status(run)):
+                return as_parent_step(run, self._mirror.definitions.get(parent.job), self._mirror.chains)
         return None
+
+
+def _without_hidden(shared: SharedContext, visibility: Visibility) -> SharedContext:
+    hidden = visibility.with_hidden_output((*shared.data, *(job for job, _ in shared.files)))
+    data = {job: values for job, values in shared.data.items() if job not in hidden}
+    return replace(shared, data=data, files=(), lacks_files=True) if hidden else shared
 
 
 def find_missing_inputs(job: Job, trigger: TriggerRecord, visibility: Visibility) -> list[tuple[str, str]]:

@@ -26,9 +26,6 @@ class ParentOutcome(StrEnum):
     COMPLETION = "completion"
     """The parent ran, with any result."""
 
-    def is_met(self, *, success: bool) -> bool:
-        return self is ParentOutcome.COMPLETION or success is (self is ParentOutcome.SUCCESS)
-
 
 class StepCondition(StrEnum):
     """When a step of a chain runs. A step with `failure` or `always` is a *handler*."""

@@ -97,6 +97,9 @@ def check_dependent(
     recording: ClusterRecording, record: RecordedJob, start: TimeNs, end: TimeNs, findings: ReplayFindings
 ) -> None:
     """Check a job's runs that parents have started in [start, end], and the parents' runs that ended then."""
+    if any(job.is_later_step for job in record.definitions):
+        findings.add_unchecked(RecordingGap.CHAIN, record.name, 0)
+        return
     parents, gaps = _find_parent_runs(recording, record)
     unused = dict(parents)
     for run in record.runs:

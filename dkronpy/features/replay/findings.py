@@ -44,6 +44,7 @@ class RecordingGap(StrEnum):
     UNDECIDED = "undecided"
     REQUEST = "request"
     APPROVAL = "approval"
+    CHAIN = "chain"
     SAMPLED = "sampled"
     ELSEWHERE = "elsewhere"
     UNREADABLE = "unreadable"
@@ -65,6 +66,7 @@ GAP_MESSAGES: Final = {
     "because the history may have dropped them",
     RecordingGap.UNDECIDED: "the newest fires and results are not recorded yet",
     RecordingGap.REQUEST: "runs were cancelled, or belong to a backfill, a rerun or a branch started by hand",
+    RecordingGap.CHAIN: "the outcome depends on the other steps of the job's chain",
     RecordingGap.APPROVAL: "the outcome depends on whether and when somebody approved the run",
     RecordingGap.SAMPLED: "the outcome depends on how many runs of unrelated parents were waiting at an earlier step",
     RecordingGap.ELSEWHERE: "the job runs elsewhere",

@@ -106,6 +106,8 @@ class OutcomeCheck:
                 self._findings.add_unchecked(RecordingGap.UNDECIDED, record.name, 0)
             elif any(job.approval for job in record.possible_definitions(run.first.fire, at)):
                 self._findings.add_unchecked(RecordingGap.APPROVAL, record.name)
+            elif any(job.chain for job in record.possible_definitions(run.first.fire, at)):
+                self._findings.add_unchecked(RecordingGap.CHAIN, record.name)
             else:
                 check(record, run)
 

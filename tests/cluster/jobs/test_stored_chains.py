@@ -137,3 +137,10 @@ def test_commands_take_the_name_of_a_chain(server, apply):
     dkron(server, "job", "undelete", "short")
     dkron(server, "job", "enable", "short")
     assert run_chain(server, "short") == {"a": "success", "b": "success"}
+
+
+def test_a_trial_of_a_step_gets_what_earlier_steps_passed_on(server, apply, tmp_path):
+    apply(NIGHT.replace("night", "tried"))
+    run_chain(server, "tried")
+    dkron(server, "job", "try", str(tmp_path / "jobs.yml"), "tried-load")
+    assert (tmp_path / "log").read_text().splitlines() == ["false 2 2 1 2", "clean false", "false 2 2 1 2"]

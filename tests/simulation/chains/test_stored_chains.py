@@ -229,3 +229,15 @@ def test_same_node_goes_on_where_the_parent_succeeded_but_the_step_after_it_does
     finish(world)
     assert [each.node for each in world.history.values() if each.job == "b"] == ["n1"]
     assert [world.outcomes(name) for name in ("b", "c", "clean")] == [["partially_failed"], ["blocked"], ["success"]]
+
+
+def test_a_chain_that_has_begun_goes_on_after_a_long_pause():
+    world = ChainWorld(step("a"), step("b", "a"), step("clean", "b", on=StepCondition.ALWAYS))
+    world.trigger("a")
+    world.settle()
+    world.pause(True)
+    run(world, 300)
+    assert world.outcomes("b") == []
+    world.pause(False)
+    finish(world)
+    assert [world.outcomes(name) for name in ("a", "b", "clean")] == [["success"]] * 3

@@ -5,7 +5,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.statistics import ExecutionSummary, RunStatistics
 from dkronpy.core.planner.state.state_table import DigestPosition
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -41,6 +41,7 @@ def count_execution(state: JobState, execution: Execution, digested: DigestPosit
         return replace(state, missed_count=state.missed_count + execution.count, last_missed=last_missed)
     statistics = _add_to_statistics(state.figures, execution, digested)
     started = execution.started
+    has_usual_duration = started is not None and execution.reason != Reason.NOTHING_TO_DO
     summary = ExecutionSummary(
         execution.id,
         execution.scheduled_time,
@@ -58,7 +59,9 @@ def count_execution(state: JobState, execution: Execution, digested: DigestPosit
             last_good=_later_of(state.last_good, summary),
             figures=statistics,
             longest=max(state.longest, finished - (started or finished)),
-            durations=state.durations if started is None else _append_durations(state, max(finished - started, 0)),
+            durations=_append_durations(state, max(finished - (started or 0), 0))
+            if has_usual_duration
+            else state.durations,
             outputs=state.outputs + 1 if execution.output_size else 0,
         )
     return replace(

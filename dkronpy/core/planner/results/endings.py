@@ -145,7 +145,7 @@ def end_execution(
     before = scheduler.state(result.job)
     if job is not None and result.state is not ExecutionState.SKIPPED:
         state = count_execution(before, result, scheduler.digest_position(job.name))
-        if result.success:
+        if result.success and result.reason != Reason.NOTHING_TO_DO:
             state = scheduler.observer.on_succeeded(state, job, result)
         batch.set_state(scheduler.states, job.name, state)
         if next_attempt is not None:

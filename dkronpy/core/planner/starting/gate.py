@@ -61,7 +61,8 @@ def ask_gate(scheduler: SchedulerState, job: Job, run: Execution) -> Refusal | N
     start = Start.of(run)
     for find, state, starts in RULES:
         if start in starts and (blocker := find(scheduler, job, run)) is not None:
-            if state.is_final or start not in _WITH_WINDOW:
+            # A chain that has begun goes on after a pause, because its last steps may have to clean up.
+            if state.is_final or start not in _WITH_WINDOW or (run.follows_step and blocker.reason is Reason.PAUSED):
                 return Refusal(state, blocker)
             deadline = min(_end_of_window(scheduler, job, run), END_OF_SCHEDULES_NS)
             is_over = deadline <= scheduler.now

@@ -112,10 +112,12 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
     # A step after a backfill or a rerun is judged by the time that it works for, and waits for the end of a pause.
     past_time = 0 if record.chain is None else record.chain.past_time
     at = past_time or record.at
-    if not past_time and scheduler.pause is not None and scheduler.pause.covers(at):
+    # The gate holds the rest of a chain back instead. A step's own calendars still say on which days it is left out.
+    is_held_instead = not past_time and record.chain is not None and record.chain.shared is not None
+    if not (past_time or is_held_instead) and scheduler.pause is not None and scheduler.pause.covers(at):
         return Reason.PAUSED
     find_exclusion = scheduler.exclusions.find_for_past if past_time else scheduler.exclusions.find
-    if find_exclusion(job, at) is not None:
+    if find_exclusion(job, at) is not None and (job.calendars or job.blackouts or not is_held_instead):
         return Reason.EXCLUDED
     if job.disabled or not job.is_in_period(at):
         return Reason.DISABLED

@@ -95,7 +95,7 @@ class AlertObserver(PlanObserver):
         ends_outage = _ends_outage(alerts.scheduler, state, run, newest=newest) if is_for_past else newest
         if not (ends_outage or (was_awaited and not is_rerun)):
             return state
-        if last is not None and last.result.success:
+        if last is not None and last.result.success and last.result.reason != Reason.NOTHING_TO_DO:
             anomaly = outages.describe_anomaly(job, last.previous_state, last.result)
             if anomaly and not outages.is_covered(state.outage, OutageKind.LATE):
                 problem = outages.RunProblem(OutageKind.UNUSUAL, run.run_id, run.ended_at, anomaly)

@@ -112,7 +112,7 @@ async def test_no_node_stands_in_for_one_that_same_node_asks_for(node: ApiNode, 
         (ran(), {"executor": "external", "executor_config": {}}, {}, 409, "elsewhere"),
         (ran(state="running"), {}, {}, 409, "until it has ended"),
         (ran(state="success"), {}, {"nodes": "failed"}, 409, "succeeded on"),
-        (ran(run_id=NEXT_NIGHT), {}, {}, 404, "backfill"),
+        (ran(group=NEXT_NIGHT), {}, {}, 404, "backfill"),
         (ran("", "missed", count=2, last=NEXT_NIGHT), {}, {}, 409, f"--to {format_rfc3339(NEXT_NIGHT)}"),
         (ran("", "skipped", fire=2 * NOW), {}, {}, 409, "in the future"),
         (ran(env={"KEY": "{{ secret:gone }}"}), {}, {}, 400, "no secret"),
@@ -172,7 +172,7 @@ async def test_parameters_must_fit_the_job_as_it_is_now(node: ApiNode, api: Test
 async def test_a_runner_repeats_variables_that_they_could_not_set(node: ApiNode, signed_in: SignedIn) -> None:
     assert (await signed_in.admin.put("/v1/secrets/key", json={"value": "a long secret"})).ok
     env = {"KEY": "{{ secret:key }}"}
-    imported = ran(run_id=NEXT_NIGHT, env=env, epoch=0)
+    imported = ran(group=NEXT_NIGHT, env=env, epoch=0)
     await prepare(node, signed_in.admin, ran(env=env), imported, parameters=[{"name": "TO", "default": "x"}])
     await problem(await (await signed_in.token("vera", "viewer")).post(RERUN), 403)
     runner = await signed_in.token("ron", "runner")
@@ -188,7 +188,7 @@ async def test_a_repeated_request_gets_the_same_answer(node: ApiNode, api: TestC
     async def send() -> Any:
         return await (await api.post(NEWEST, headers={"Idempotency-Key": "key"})).json()
 
-    await prepare(node, api, ran(), ran(run_id=NEXT_NIGHT))
+    await prepare(node, api, ran(), ran(group=NEXT_NIGHT))
     first = await send()
     assert await send() == first
     await carry_out(node, {"a": "success"})
@@ -212,11 +212,11 @@ async def test_simultaneous_requests_to_two_servers_start_one_rerun(tmp_path: Pa
 
 
 async def test_the_failed_night_is_repeated_and_not_the_tries_by_hand_after_it(node: ApiNode, api: TestClient) -> None:
-    await prepare(node, api, ran(), ran(run_id=NIGHT + SECOND, trigger=Trigger.MANUAL, origin=TriggerOrigin()))
+    await prepare(node, api, ran(), ran(group=NIGHT + SECOND, trigger=Trigger.MANUAL, origin=TriggerOrigin()))
     assert (await rerun(api, NEWEST))["rerun_of"] == str(NIGHT)
     await carry_out(node, {"a": "success"})
     await problem(await api.post(NEWEST), 409)
-    await node.finish(ran(run_id=node.now, trigger=Trigger.MANUAL, origin=TriggerOrigin()))
+    await node.finish(ran(group=node.now, trigger=Trigger.MANUAL, origin=TriggerOrigin()))
     assert (await rerun(api, NEWEST))["rerun_of"] == str(node.now)
 
 
