@@ -225,7 +225,7 @@ def _check_former_name(chain: Part, step: Part) -> None:
     name = _name_of(chain)
     former_chain = chain.fields.get("renamed_from") or name
     former = step.fields.get("renamed_from")
-    if former and former != name and not str(former).startswith((f"{name}-", f"{former_chain}-")):
+    if former and former not in (name, former_chain) and not str(former).startswith((f"{name}-", f"{former_chain}-")):
         fix = f"write the whole name, {former_chain}-{former}"
         other_fix = f"To make another job a step, first run dkron job rename {former} {name}-{_name_of(step)}"
         raise ShortFormError((*step.path, "renamed_from"), f"{fix}. {other_fix}")

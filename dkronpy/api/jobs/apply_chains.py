@@ -67,19 +67,21 @@ class ChainReplacement:
     def _replace_chain(self, first: JobPlan) -> None:
         chain = first.job.chain
         steps = [plan for plan in self._plans.values() if plan.job.chain == chain]
-        former_chains = {plan.stored.value.chain for plan in steps if plan.stored and plan.has_former_name}
+        former_chains = {plan.stored.value.chain for plan in steps if plan.stored and plan.renamed_from}
         for name in {chain, *former_chains}:
             gone = self._leftovers(self._mirror.chains.get(name, {}).values())
             self._successors |= dict.fromkeys((job.name for job in gone), first.job.name)
-        namesake = self._visibility.get_job(chain)
-        is_new = chain not in self._mirror.chains and first.job.name not in self._mirror.jobs
-        if namesake is None or not is_new or not self._leftovers([namesake.value]):
+        if chain in self._mirror.chains or first.stored is not None:
             return
-        if self._is_in_set(namesake.value):
-            self._successors[chain] = first.job.name
-        else:
-            fix = f"if the chain replaces it, write renamed_from: {chain} in a step. Otherwise choose another name"
-            self._errors.append(GraphError(first.job.name, "chain", f"there is a job {chain} already: {fix}"))
+        former = first.renamed_from.removesuffix(first.job.name.removeprefix(chain))
+        parents = {name for plan in steps for name in plan.job.parents}
+        namesakes = filter(None, map(self._visibility.get_job, sorted({chain, former} - parents)))
+        for job in self._leftovers(each.value for each in namesakes):
+            if self._is_in_set(job):
+                self._successors[job.name] = first.job.name
+            else:
+                fix = f"if the chain replaces it, write renamed_from: {job.name} in a step. Or choose another name"
+                self._errors.append(GraphError(first.job.name, "chain", f"there is a job {job.name} already: {fix}"))
 
     def _replace_chain_by_job(self, plan: JobPlan) -> None:
         name = plan.job.name
@@ -110,7 +112,7 @@ class ChainReplacement:
             if (
                 owner
                 and plan.job.chain not in ("", owner)
-                and not (plan.has_former_name or owner in self._request.chains)
+                and not (plan.renamed_from or owner in self._request.chains)
             ):
                 yield GraphError(name, "name", f"{name} is a step of the chain {owner}: choose another name")
         for name, successor in self._successors.items():

@@ -41,8 +41,8 @@ class JobPlan:
     action: ApplyAction = "unchanged"
     former_name: str = ""
     """Empty unless the job is still to be renamed."""
-    has_former_name: bool = False
-    """Whether the request names one, even if the rename has taken place."""
+    renamed_from: str = ""
+    """What the request says, even if the rename has taken place or there is no such job."""
     written_with: Container[str] = ()
     """The names of all stored jobs that the request writes or removes."""
     keeps_approval: bool = False
@@ -133,6 +133,7 @@ class RequestedRenames:
         for parent in job.parents:
             if parent in self._pending:
                 raise SpecError([(_parents_field(job), f"{parent} is being renamed: write {self._pending[parent]}")])
+        plan.renamed_from = self._former.get(job.name, "")
         if plan.stored is None:
             return
         # A rename sets `hash_id` if the job's times would move otherwise. `renamed_from` stands for that field.
@@ -142,7 +143,6 @@ class RequestedRenames:
                 _warn_if_times_move(plan, hash_id)
             return
         plan.job = replace(job, hash_id=job.hash_id or hash_id)
-        plan.has_former_name = True
         if former in self._pending:
             if former in self._requested:
                 fix = "remove it, and use that name again only after the rename"

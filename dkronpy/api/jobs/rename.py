@@ -119,9 +119,9 @@ async def rename_job(
 def _find_notices(context: ApiContext, request: Request, old: Job, new: Job) -> Iterator[str]:
     if new.hash_id and not old.hash_id:
         yield f"its times derive from its name, so it gets hash_id: {old.name}; without that they would move"
-    if old.name in context.services.mirror.dependents:
+    if old.executor == "shell" and any("RETURN_DATA" in text for text in old.executor_config.values()):
         was, becomes = (variable_name(job.name, "") for job in (old, new))
-        yield f"programs of its dependent jobs that read variables such as {was}DATA must read {becomes}DATA"
+        yield f"programs that later jobs call, and that read variables such as {was}DATA must read {becomes}DATA"
     if old.is_external:
         yield f"hosts that report its runs by name, as dkron record does, must use {new.name}; its ping URL stays"
     for name, role in sorted(context.services.mirror.roles.items()):

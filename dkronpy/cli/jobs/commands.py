@@ -335,18 +335,18 @@ def kill_job(context: CommandContext, arguments: Namespace, steps: Sequence[str]
     from dkronpy.console.unfinished_runs import list_unfinished
 
     name = arguments.name
-    unfinished = [execution for job in steps or (name,) for execution in list_unfinished(context, job)]
+    unfinished = [(job, execution) for job in steps or (name,) for execution in list_unfinished(context, job)]
 
     def kill_each() -> Iterator[Execution]:
-        for execution in unfinished:
+        for job, execution in unfinished:
             try:
-                yield context.client.kill(execution["job_name"], execution["id"])
+                yield context.client.kill(job, execution["id"])
             except Conflict as error:  # It has just ended, or runs outside the cluster.
                 context.warn(f"{execution['id']}: {error}")
 
     if not context.output.print_each(kill_each(), lambda execution: f"Killing {execution['id']}."):
         raise CommandError(f"job {name} has no execution to kill", ExitCode.NOT_FOUND)
-    if any(execution["trigger"] == "backfill" for execution in unfinished):
+    if any(execution["trigger"] == "backfill" for _, execution in unfinished):
         context.note(f"To end the rest of its backfill: dkron backfill cancel {name}")
 
 

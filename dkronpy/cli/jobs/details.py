@@ -133,7 +133,8 @@ def _describe_schedule(job: Job) -> Iterator[Detail]:
     yield Detail("Blackouts", "\n".join(map(format_blackout, job.get("blackouts", ()))))
     depends_on = job.get("depends_on") or {}
     window = f" within {depends_on['window']}" if depends_on.get("require") == "all" and not job.get("chain") else ""
-    yield Detail("Step of", job.get("chain", ""))
+    yield Detail("First step of" if job.get("first_step") else "Step of", job.get("chain", ""))
+    yield Detail("Condition", "" if job.get("on", "success") == "success" else job["on"])
     yield Detail("Runs after", describe_parents(job).removeprefix("after ") + window)
     yield Detail("Parents' runs", "the newest" if depends_on.get("match") == "newest" else "")
 

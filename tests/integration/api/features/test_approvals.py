@@ -83,7 +83,7 @@ async def test_no_answer_is_taken_in_advance_too_late_or_after_an_edit(node, sig
     node.now = NOW + 60 * SECOND
     await problem(await admin.post(f"{RUN}/approve"), 409)
     node.now = NOW
-    assert (await admin.patch("/v1/jobs/payout", json={"notes": "edited"})).ok
+    assert (await admin.patch("/v1/jobs/payout", json={"retries": 1})).ok
     await problem(await admin.post(f"{RUN}/approve"), 409)
     assert not node.mirror.table(ANSWERS)
 
@@ -95,7 +95,8 @@ async def test_applying_an_edit_names_the_runs_that_it_ends(signed_in, dry_run):
 
     job = await (await signed_in.admin.get("/v1/jobs/payout")).json()
     assert "notes" not in await apply(job)
-    [note] = (await apply(job | {"owner": "me"}))["notes"]
+    assert "notes" not in await apply(job | {"owner": "me"})
+    [note] = (await apply(job | {"retries": 1}))["notes"]
     assert note.endswith(f"need approval: {NOW}")
 
 

@@ -116,7 +116,7 @@ def test_steps_become_a_chain(stored, apply):
     assert not jobs
     assert [(job["schedule"], len(job["parameters"]), job["same_node"]) for job in (first, second)] == [
         ("@daily", 1, False),
-        ("", 0, True),
+        ("", 1, True),
     ]
     assert second["depends_on"]["parents"] == [{"job": "etl-extract", "on": "success"}]
     assert third["depends_on"]["parents"] == [{"job": "etl-extract", "on": "failure"}]
@@ -143,27 +143,29 @@ def test_a_parent_that_is_named_like_a_step_is_no_former_step(client, apply):
     assert [apply(chain, "--strict").code for _ in range(2)] == [0, 0]
 
 
-def test_a_job_that_is_split_into_steps_is_reported_until_it_is_disabled(client, apply):
+def test_a_job_is_only_split_into_steps_if_one_of_them_takes_its_place(client, apply):
     apply("name: etl\nschedule: '@daily'\ncommand: x")
-    assert (apply(CHAIN, "--strict").code, len(client.jobs())) == (2, 1)
-    assert apply(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl"), "--strict").code == 2
+    assert (apply(CHAIN).code, len(client.jobs())) == (2, 1)
+    assert apply(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl")).code == 2
     assert apply("name: etl\ndepends_on: etl\nsteps: [{name: after, command: x}]", "--strict", "--dry-run").code == 0
-    assert "etl is not among the steps" in apply(CHAIN).err
-    client.set_disabled("etl", True)
-    assert apply(CHAIN, "--strict").code == 0
+    assert apply(CHAIN.replace("name: extract", "name: extract\n    renamed_from: etl")).code == 0
+    assert [job["name"] for job in client.jobs()] == ["etl-extract", "etl-load", "etl-undo"]
+    assert apply("name: etl\nrenamed_from: etl-load\nschedule: '@daily'\ncommand: x").code == 0
+    assert [(job["name"], job["chain"]) for job in client.jobs()] == [("etl", "")]
 
 
 @pytest.mark.parametrize("removed", "abc")
-def test_a_removed_step_is_reported_unless_it_is_pruned(client, apply, removed):
+def test_a_removed_step_is_deleted_or_reported_if_an_earlier_release_stored_it(client, apply, removed):
     def chain(names):
         return json.dumps({"name": "x", "schedule": "@daily", "steps": [{"name": n, "command": n} for n in names]})
 
-    apply(chain("abc"), "--set", "s")
+    unrelated = [{"name": "x-a", "schedule": "@daily"}, {"name": "x-b", "depends_on": "x-a"}, {"name": "x-c", "depends_on": "x-b"}]
+    apply(json.dumps([job | {"command": "x"} for job in unrelated]))
     shorter = chain("abc".replace(removed, ""))
-    assert f"x-{removed} is not among the steps" in apply(shorter, "--set", "s", "--dry-run").err
-    assert apply(shorter, "--set", "s", "--strict").code == 2
-    assert "not among" not in apply(shorter, "--set", "s", "--prune", "--strict").err
-    assert client.job(f"x-{removed}")["disabled"]
+    assert f"x-{removed} is not among the steps" in apply(shorter, "--dry-run").err
+    assert apply(shorter, "--strict").code == 2
+    assert [apply(text, "--strict").code for text in (chain("abc"), shorter)] == [0, 0]
+    assert [job["name"] for job in client.deleted_jobs()] == [f"x-{removed}"]
 
 
 @pytest.mark.parametrize(
