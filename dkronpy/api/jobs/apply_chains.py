@@ -109,11 +109,7 @@ class ChainReplacement:
         yield from self._errors
         for name, plan in self._plans.items():
             owner = plan.stored.value.chain if plan.stored else ""
-            if (
-                owner
-                and plan.job.chain not in ("", owner)
-                and not (plan.renamed_from or owner in self._request.chains)
-            ):
+            if owner and plan.job.chain not in ("", owner) and not (plan.renamed_from or owner in self._request.chains):
                 yield GraphError(name, "name", f"{name} is a step of the chain {owner}: choose another name")
         for name, successor in self._successors.items():
             stay = {*self._mirror.dependents.get(name, ())}.difference(self._successors, self._renamed, pruned)

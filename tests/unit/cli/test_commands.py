@@ -59,9 +59,10 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
         *("dkronpy.cli", "dkronpy.client", "dkronpy.console", "dkronpy.core", "dkronpy.core.values", "dkronpy.util"),
         *(f"dkronpy.cli.{name}" for name in ("main", "commands", "tools", "jobs")),
         *(f"dkronpy.console.{name}" for name in ("parser", "context", "output", "terminal", "streams")),
-        *(f"dkronpy.console.{name}" for name in ("chain_names", "job_words")),
+        *(f"dkronpy.console.{name}" for name in ("chain_names", "job_words", "remedies")),
         *(f"dkronpy.cli.jobs.{name}" for name in ("chains", "commands", "details", "schedules")),
-        *(f"dkronpy.client.{name}" for name in ("api", "encoding", "transport", "values")),
+        *(f"dkronpy.client.{name}" for name in ("api", "encoding", "local_port", "transport", "values")),
+        *("dkronpy.util.missing", "dkronpy.util.net.peers"),
         *("dkronpy.core.values.units", "dkronpy.util.net", "dkronpy.util.net.hosts", "dkronpy.util.plain_text"),
     }
     heavy = {"aiohttp", "asyncio", "msgspec", "pydantic", "subprocess", "yaml"}

@@ -159,7 +159,11 @@ def test_a_removed_step_is_deleted_or_reported_if_an_earlier_release_stored_it(c
     def chain(names):
         return json.dumps({"name": "x", "schedule": "@daily", "steps": [{"name": n, "command": n} for n in names]})
 
-    unrelated = [{"name": "x-a", "schedule": "@daily"}, {"name": "x-b", "depends_on": "x-a"}, {"name": "x-c", "depends_on": "x-b"}]
+    unrelated = [
+        {"name": "x-a", "schedule": "@daily"},
+        {"name": "x-b", "depends_on": "x-a"},
+        {"name": "x-c", "depends_on": "x-b"},
+    ]
     apply(json.dumps([job | {"command": "x"} for job in unrelated]))
     shorter = chain("abc".replace(removed, ""))
     assert f"x-{removed} is not among the steps" in apply(shorter, "--dry-run").err
