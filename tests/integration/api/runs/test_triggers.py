@@ -156,9 +156,10 @@ async def test_an_execution_shows_its_trigger(node: ApiNode, api: TestClient) ->
 async def test_trigger_checks_the_parameters(api: TestClient, node: ApiNode) -> None:
     parameters = [{"name": "V"}, {"name": "N", "type": "integer", "default": 2}]
     made = await create(api, schedule="@manually", parameters=parameters)
+    unlimited = {"pattern": "", "min": None, "max": None}
     assert made["parameters"] == [
-        {"name": "V", "type": "string", "default": None, "choices": [], "description": ""},
-        {"name": "N", "type": "integer", "default": "2", "choices": [], "description": ""},
+        {"name": "V", "type": "string", "default": None, "choices": [], "description": ""} | unlimited,
+        {"name": "N", "type": "integer", "default": "2", "choices": [], "description": ""} | unlimited,
     ]
     await problem(await api.post("/v1/jobs/job1"), 400, "parameters.V")
     await problem(await api.post("/v1/jobs/job1/run", json={"parameters": {"V": "1", "N": "x"}}), 400, "parameters.N")
