@@ -126,7 +126,7 @@ async def test_stored_secrets_sign_the_body_as_it_is_sent(agent: Agent):
     assert seen.body == b"token"
     verify(OLD, seen)
     assert "signingSecret" in error
-    assert "no secret 'a'" in error
+    assert "dkron secret set a" in error
     assert "hunter2" not in error
 
 

@@ -102,9 +102,11 @@ def test_create_a_job_with_several_schedules_exclusions_and_parameters(dashboard
     once, again = made["blackouts"]
     assert once == {"start": "2035-12-01T00:00:00Z", "end": "2035-12-03T12:00:00Z"}
     assert again == {"schedule": "0 0 22 * * FRI", "duration": "8h"}
+    unlimited = {"pattern": "", "min": None, "max": None}
     assert made["parameters"] == [
-        {"name": "DAY", "type": "integer", "default": "1", "choices": [], "description": "ago"},
-        {"name": "MODE", "type": "string", "default": "delta", "choices": ["full", "delta"], "description": ""},
+        {"name": "DAY", "type": "integer", "default": "1", "choices": [], "description": "ago"} | unlimited,
+        {"name": "MODE", "type": "string", "default": "delta", "choices": ["full", "delta"], "description": ""}
+        | unlimited,
     ]
 
 
