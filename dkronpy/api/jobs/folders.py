@@ -94,6 +94,8 @@ class JobFilters(msgspec.Struct):
     owner: query.QueryText
     chain: query.QueryText
     """The chain of which the job is a step."""
+    fold_chains: query.SwitchFlag
+    """Lists a chain once, by its first step, if any of its steps matches."""
     group: query.QueryText
     """A concurrency group of the job."""
     calendar: query.QueryText
@@ -111,7 +113,7 @@ class JobFilters(msgspec.Struct):
         if words := set(self.search.lower().split()):
             texts = ((stored, context.job_json.search_text(stored.value)) for stored in jobs)
             jobs = [stored async for stored, text in cooperatively(texts) if all(word in text for word in words)]
-        return jobs
+        return await _fold_chains(jobs, request, context) if self.fold_chains else jobs
 
     def _definition_tests(self) -> Iterator[_Test]:
         if part := self.q.lower():
@@ -152,6 +154,18 @@ class JobFilters(msgspec.Struct):
         if self.waiting is not None:
             waiting = _jobs_with_execution(mirror, waiting=True)
             yield lambda job: (job.name in waiting) is self.waiting
+
+
+async def _fold_chains(jobs: list[Versioned[Job]], request: Request, context: ApiContext) -> list[Versioned[Job]]:
+    """Replace later steps by their first step, if the caller may see that."""
+    chains = context.services.mirror.chains
+    if not chains:
+        return jobs
+    visible = context.visibility(request).jobs
+    firsts = {chain: first.name async for chain in cooperatively([*chains]) if (first := chains.first_step(chain))}
+    folded = (visible.get(firsts.get(stored.value.chain, ""), stored) for stored in jobs)
+    by_name = {stored.value.name: stored async for stored in cooperatively(folded)}
+    return [by_name[name] for name in sorted(by_name)]
 
 
 def _jobs_with_execution(mirror: Mirror, *, waiting: bool) -> set[str]:

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.routing import Resource
 from dkronpy.features.alerts.feature import AlertsFeature
+from dkronpy.features.dashboard.api.chain_runs import ChainRunRoutes
 from dkronpy.features.dashboard.api.events import EventRoutes
 from dkronpy.features.dashboard.api.last_day import LastDayCounters
 from dkronpy.features.dashboard.api.outages import OutageLister
@@ -31,6 +32,7 @@ class DashboardFeature(Feature):
         overview = OverviewRoutes(context, days, self._alerts.silences, outages)
         yield overview
         yield PeriodRoutes(context, days, outages)
+        yield ChainRunRoutes(context)
         yield SavedViewRoutes(context, self.views)
         yield EventRoutes(context, overview.build)
         yield DashboardRoutes()

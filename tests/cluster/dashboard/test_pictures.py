@@ -46,6 +46,23 @@ def add_channels(server: ClusterNode, port: int) -> None:
     server.call("POST", "/v1/silences", {"nodes": ["a1"], "windows": [night], "reason": "Weekly reboot"})
 
 
+def add_chain(server: ClusterNode) -> None:
+    """Start a chain whose third step waits for approval."""
+    server.call("PUT", "/v1/roles/finance", {"level": "viewer", "jobs": ["payout-*"], "output": True})
+    steps = {
+        "sum": ('seq 214 > "$RETURN_FILES_DIR/payouts.csv"; echo summed 214 payouts', {"first_step": True}),
+        "check": ('echo total=48211.50 >> "$RETURN_DATA_FILE"; echo the ledger agrees', {}),
+        "send": ("echo sent", {"approval": "finance"}),
+        "clean-up": ("echo done", {"on": "always"}),
+    }
+    start: dict[str, str] = {"schedule": "0 6 * * MON"}
+    for step, (script, fields) in steps.items():
+        job = {"name": f"payout-{step}", "chain": "payout", "owner": "Finance", "script": script, **start, **fields}
+        server.call("POST", "/v1/jobs", job)
+        start = {"parent_job": f"payout-{step}"}
+    server.call("POST", "/v1/jobs/payout-sum/run")
+
+
 def test_take_pictures(shop: Dashboard, tmp_path: Path) -> None:
     browser = shop.browser
     folder = ROOT / "docs" / "pictures" if os.environ.get("DKRONPY_PICTURES") == "write" else tmp_path
@@ -59,6 +76,10 @@ def test_take_pictures(shop: Dashboard, tmp_path: Path) -> None:
         browser.picture(folder / f"{name}.png")
         assert 20_000 < (folder / f"{name}.png").stat().st_size < 200_000
 
+    add_chain(shop.server)
+    shop.open("/chains/payout")
+    browser.click("a", "Approve or reject")
+    take("chain-light", 760, "This run needs approval", "payouts.csv")
     shop.open("/notifications")
     take("notifications-light", 760, "export-prices", "Weekly reboot")
     shop.open("/")

@@ -33,7 +33,7 @@ def test_the_form_keeps_and_removes_the_approval(dashboard):
     dashboard.job("gated", parent_job="before-gated", approval=policy, same_node=True)
     for role, expected in (("runner", {**policy, "role": "runner"}), ("", None)):
         dashboard.open("/edit/gated")
-        browser.put("#field-approval-role", role)
+        browser.click("#field-approval-role option", role or "none")
         browser.click("button[type=submit]", "Save")
         browser.click("dialog button", "Save")
         until(lambda: server.call("GET", "/v1/jobs/gated")["approval"] == expected, 30, "it is saved")  # noqa: B023

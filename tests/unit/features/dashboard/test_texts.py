@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.api.runs.explain_words import FireVerdict
+from dkronpy.core.model.dependency import StepCondition
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job, RetryTarget
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, EXTERNAL_EXECUTOR
@@ -52,6 +53,7 @@ def test_choices_of_the_form_match_the_model() -> None:
     assert choices == {
         "concurrency": {str(value) for value in Concurrency},
         "retry.on": {str(value) for value in RetryTarget},
+        "on": {str(value) for value in StepCondition},
         "catchup.policy": {str(value) for value in CatchupPolicy},
     }
 

@@ -1,8 +1,9 @@
 // What can be done with a job by its name, for its row, its page and several jobs at once.
-import { ask, jobPath, post } from '../core/api.js';
+import { ask, get, jobPath, post } from '../core/api.js';
 import { ms } from '../core/time.js';
 import { confirmDeletion } from './deleting.js';
-import { attempt, confirm } from './dialog.js';
+import { attempt, confirm, toast } from './dialog.js';
+import { endingWords, runsEndedBy } from './ended-runs.js';
 import { IN_PROGRESS } from './state.js';
 
 const MOST = 1000;
@@ -45,9 +46,16 @@ async function endInTurn(name, runs) {
   }
 }
 
-export function turn({ name, disabled, running, executor }) {
+export function turn({ name, disabled, running, executor, approval, chain }) {
   const rest = !disabled && running && executor !== 'external' ? ` ${AFTER_DISABLING}` : '';
-  return attempt(() => setDisabled(name, !disabled), `${name} is ${disabled ? 'enabled' : 'disabled'}.${rest}`);
+  const word = disabled ? 'Enable' : 'Disable';
+  return attempt(async () => {
+    const job = (approval || chain) && await get(jobPath(name)); // a list leaves out the script
+    const ended = job ? await runsEndedBy(job, { ...job, disabled: !disabled }) : [];
+    if (ended.length && !(await confirm(`${word} ${name}`, endingWords(ended.length), { action: word, danger: true }))) return;
+    await setDisabled(name, !disabled);
+    toast(`${name} is ${disabled ? 'enabled' : 'disabled'}.${ended.length ? '' : rest}`);
+  });
 }
 
 /** Resolves to true if the job can be deleted, and the user confirms. */

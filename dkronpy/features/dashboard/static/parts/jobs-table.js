@@ -3,6 +3,7 @@ import { html } from '../lib.js';
 import { may } from '../core/access.js';
 import { href, setQuery } from '../core/router.js';
 import { isHere, placeOf, relative, show, span, homeOf } from '../core/time.js';
+import { ChainRow } from './chain-row.js';
 import { Icon } from './icons.js';
 import { endAfterAsking, turn } from './job-actions.js';
 import { Told } from './notifications.js';
@@ -18,10 +19,18 @@ const COLUMNS = [
   { title: 'Notifies', className: 'tells' },
 ];
 
-/** `wordsOf(name)` is a job's schedule in words: undefined while that loads, and '' if the server can't tell. */
-export function JobsTable({ jobs, recent, told, wordsOf, sort, order, marked, onMark }) {
+/** `wordsOf(name)` is a job's schedule in words: undefined while that loads, and '' if the server can't tell.
+ * With `chains`, the histories by their first steps, such a step stands for its chain. */
+export function JobsTable({ jobs, chains, recent, told, wordsOf, sort, order, marked, onMark }) {
   const acts = may('run') || may('edit');
+  const namesOf = (job) => chains?.[job.name]?.steps ?? [job.name];
   const all = jobs.every((job) => marked.has(job.name));
+  const row = (job) => {
+    const isChain = chains && job.first_step;
+    return html`<${isChain ? ChainRow : Row} key=${job.name} job=${job} ticks=${recent[job.name]} history=${chains?.[job.name]}
+      shared=${html`<${SharedCells} job=${job} told=${told[job.name]} words=${wordsOf(job.name)} />`}
+      box=${acts && box(`Select ${isChain ? job.chain : job.name}`, marked.has(job.name), namesOf(job))} />`;
+  };
   const mark = (names, on) => {
     const next = new Set(marked);
     for (const name of names) on ? next.add(name) : next.delete(name);
@@ -30,16 +39,22 @@ export function JobsTable({ jobs, recent, told, wordsOf, sort, order, marked, on
   const box = (label, checked, names) => html`<input type="checkbox" aria-label=${label} checked=${checked} onChange=${(event) => mark(names, event.target.checked)} />`;
   return html`<div class="scroll"><table class="table as-cards jobs">
     <thead><tr>
-      ${acts && html`<th scope="col">${box('Select all on this page', all, jobs.map((job) => job.name))}</th>`}
+      ${acts && html`<th scope="col">${box('Select all on this page', all, jobs.flatMap(namesOf))}</th>`}
       ${COLUMNS.map((column) => html`<${Column} key=${column.title} ...${column} current=${sort} order=${order} />`)}
       ${acts && html`<th scope="col"><span class="unseen">Actions</span></th>`}
     </tr></thead>
-    <tbody>${jobs.map((job) => html`<${Row} key=${job.name} job=${job} ticks=${recent[job.name]} told=${told[job.name]} words=${wordsOf(job.name)}
-      box=${acts && box(`Select ${job.name}`, marked.has(job.name), [job.name])} />`)}</tbody>
+    <tbody>${jobs.map(row)}</tbody>
   </table></div>`;
 }
 
-function Row({ job, ticks, told, words, box }) {
+function SharedCells({ job, told, words }) {
+  return html`<td class="nowrap next" title=${job.next ? show(job.next, 'full', job.timezone) : ''}>${job.next && relative(job.next)}</td>
+    <td class="schedule rest">${words !== undefined && html`<div class="two-lines"><${ScheduleText} job=${job} words=${words} /></div>`}</td>
+    <td class="muted owner short">${job.owner}</td>
+    <td class="tells"><${Told} told=${told} /></td>`;
+}
+
+function Row({ job, ticks, shared, box }) {
   const last = ticks?.find((tick) => tick.seconds !== null || tick.state === 'running');
   return html`<tr>
     ${box && html`<td class="box">${box}</td>`}
@@ -53,10 +68,7 @@ function Row({ job, ticks, told, words, box }) {
       ${job.removed_from && html`<div class="muted small path">not in ${job.removed_from}</div>`}</td>
     <td class="bars-cell"><${Strip} job=${job} ticks=${ticks} /></td>
     <td class="nowrap muted last" title=${last ? [show(last.at, 'full', job.timezone), last.seconds !== null && `took ${span(last.seconds * 1000)}`].filter(Boolean).join(', ') : ''}>${last && relative(last.at)}</td>
-    <td class="nowrap next" title=${job.next ? show(job.next, 'full', job.timezone) : ''}>${job.next && relative(job.next)}</td>
-    <td class="schedule rest">${words !== undefined && html`<div class="two-lines"><${ScheduleText} job=${job} words=${words} /></div>`}</td>
-    <td class="muted owner short">${job.owner}</td>
-    <td class="tells"><${Told} told=${told} /></td>
+    ${shared}
     ${box && html`<td class="acts"><${RowActions} job=${job} /></td>`}
   </tr>`;
 }

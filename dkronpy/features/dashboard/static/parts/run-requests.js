@@ -5,10 +5,10 @@ import { show } from '../core/time.js';
 import { toast } from './dialog.js';
 
 /** Show a run by the answer to its request, or say when it starts.
- * @param {string} name @param {{at?: string}} request @param {{run: {run_id: string}, dependent_jobs?: string[]}} answer */
-export function showRun(name, { at }, { run, dependent_jobs: dependents }) {
+ * @param {string} name @param {{at?: string}} request @param {{run: {run_id: string}, dependent_jobs?: string[], chain?: string}} answer */
+export function showRun(name, { at }, { run, dependent_jobs: dependents, chain }) {
   if (at) toast(`${name} will run on ${show(at)}.`);
-  else go(['jobs', name, dependents?.length ? 'chain' : 'runs', run.run_id]);
+  else go(['jobs', name, dependents?.length || chain ? 'chain' : 'runs', run.run_id]);
 }
 
 /** The route that runs a job again, for the time of an earlier run. Without a `run`, that is the job's newest failure. @param {string} job @param {string | null} [run] */

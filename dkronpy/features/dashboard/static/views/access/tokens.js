@@ -66,7 +66,7 @@ function Table({ tokens, onRevoke }) {
 const JOINERS = { server: 'servers', agent: 'agents', outbound: 'machines that dial out' };
 const MOST_MACHINES = 10;
 
-/** What a join token is for. @param {{kind: keyof JOINERS, node: string, tags: Record<string, string>, machines: string[]}} props */
+/** What a join token is for. @param {{kind: keyof typeof JOINERS, node: string, tags: Record<string, string>, machines: string[]}} props */
 function Joining({ kind, node, tags, machines }) {
   const given = Object.entries(tags).map((tag) => tag.join('=')).join(', ');
   return html`<div>Join token for ${node ? `the machine ${node}` : JOINERS[kind]}${given && `, with ${given}`}</div>

@@ -1,15 +1,17 @@
 // The page of one run of a chain: all its steps, and the output of the chosen one.
 import { html } from '../../lib.js';
 import { useLayout } from '../../charts/graph-layout.js';
+import { get, jobPath } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
-import { useThrottled } from '../../core/load.js';
-import { route, setQuery } from '../../core/router.js';
+import { useLoad, useThrottled } from '../../core/load.js';
+import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { zoneOfJob } from '../../core/zones.js';
+import { lookOf, summaryOf } from '../../parts/chain-state.js';
 import { Failure, Heading } from '../../parts/page.js';
 import { Shown } from '../../parts/state.js';
 import { Crumbs } from '../run/details.js';
-import { lookOf, summaryOf, useChain } from './data.js';
+import { useChain } from './data.js';
 import { ChainGraph } from './graph.js';
 import { ChosenStep } from './step.js';
 
@@ -35,9 +37,11 @@ export function Chain({ job, run }) {
   });
   const first = names[0];
   const time = runs.flatMap((one) => one.executions)[0]?.chain_time;
+  const stored = useLoad((/** @type {AbortSignal} */ signal) => get(jobPath(job), {}, { signal }), [job]).data?.chain; // a deleted job has none
   if (!chain && !error) return null;
+  const crumbs = stored ? html`<a href=${href(['jobs'])}>Jobs</a> / <a href=${href(['chains', stored])}>${stored}</a>` : html`<${Crumbs} job=${first} />`;
   return html`
-    <${Heading} title="Chain of ${first}${time ? `, ${show(time, 'full', zoneOfJob(first))}` : ''}" crumbs=${html`<${Crumbs} job=${first} />`}
+    <${Heading} title="${stored ? `Run of ${stored}` : `Chain of ${first}`}${time ? `, ${show(time, 'full', zoneOfJob(first))}` : ''}" crumbs=${crumbs}
       aside=${chain && html`<div class="row chain-result" role="status"><${Shown} ...${lookOf(chain)} /><span class="muted path">${summaryOf(chain)}</span></div>`} />
     ${error && html`<${Failure} error=${error} />`}
     ${chain?.truncated && html`<p class="notice">Steps or later tries may be missing here, because there are too many runs to search.</p>`}
@@ -61,6 +65,6 @@ function Steps({ steps, onChange }) {
  * @param {Step[]} steps
  */
 function mostTelling(steps) {
-  const notable = ['failed', 'running', 'skipped', 'waiting_for_parent'].flatMap((state) => steps.filter((step) => step.state === state));
+  const notable = ['approval', 'failed', 'running', 'skipped', 'waiting_for_parent'].flatMap((state) => steps.filter((step) => step.state === state));
   return notable[0] ?? steps.findLast((step) => step.runs.length) ?? steps[0];
 }

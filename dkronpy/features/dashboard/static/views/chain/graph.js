@@ -1,9 +1,10 @@
 // Draws the steps of one run of a chain, and lets the user choose one.
 import { html } from '../../lib.js';
 import { Lines } from '../../charts/graph-layout.js';
+import { lookOf } from '../../parts/chain-state.js';
 import { elapsed } from '../../parts/runs.js';
 import { exitOf, reasonOf, Shown } from '../../parts/state.js';
-import { detailOf, lookOf, mainExecution, mainRun } from './data.js';
+import { detailOf, mainExecution, mainRun } from './data.js';
 
 /** @typedef {import('./data.js').Step} Step */
 

@@ -1,11 +1,12 @@
 // Says on the page of a step's run how its whole chain went.
 import { html } from '../../lib.js';
 import { href } from '../../core/router.js';
+import { lookOf, summaryOf } from '../../parts/chain-state.js';
 import { Shown } from '../../parts/state.js';
-import { lookOf, summaryOf, useChain } from './data.js';
+import { useChain } from './data.js';
 
 /** @type {Record<string, string>} */
-const RESULTS = { success: 'succeeded', failed: 'failed' };
+const RESULTS = { success: 'succeeded', failed: 'failed', approval: 'needs approval', skipped: 'was skipped' };
 
 /** @param {{job: string, run: string}} props */
 export function ChainNote({ job, run }) {

@@ -6,13 +6,16 @@ import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { zoneOfJob } from '../../core/zones.js';
 import { OutputPanel } from '../../output/panel.js';
+import { lookOf } from '../../parts/chain-state.js';
+import { RunFiles } from '../../parts/files.js';
 import { Icon } from '../../parts/icons.js';
 import { runAgain } from '../../parts/run-job.js';
 import { runHref } from '../../parts/runs.js';
 import { exitOf, reasonOf, Shown, State, wordOf } from '../../parts/state.js';
+import { ApprovalCard } from '../run/approval.js';
 import { NO_OUTPUT } from '../run/details.js';
 import { EndButton } from '../run/execution.js';
-import { detailOf, lookOf, mainExecution, mainRun } from './data.js';
+import { awaitsApproval, detailOf, mainExecution, mainRun } from './data.js';
 
 /**
  * @typedef {import('./data.js').Step} Step
@@ -29,13 +32,14 @@ export function ChosenStep({ step, steps, onChange }) {
   const allows = useAccess(name);
   const executions = [...step.runs, ...step.earlier_runs].flatMap((run) => run.executions);
   const execution = executions.find((one) => one.id === route.value.query.execution) ?? mainExecution(step);
+  const asks = execution !== undefined && awaitsApproval(execution);
   const blockers = steps.filter((other) => step.blocked_by.includes(other.job_name));
   return html`<div id="chosen-step" class="stack" role="tabpanel" aria-label=${name}>
     <header>
       <div>
         <div class="row">
           <h2><a href=${href(['jobs', name])}>${name}</a></h2>
-          ${execution ? html`<${State} run=${execution} />` : html`<${Shown} ...${lookOf(step)} />`}
+          ${execution && !asks ? html`<${State} run=${execution} />` : html`<${Shown} ...${lookOf(step)} />`}
           ${execution && html`<a class="small" href=${runHref(execution)}>Details</a>`}
         </div>
         <p class="muted small">${factsOf(step, execution)}</p>
@@ -49,9 +53,11 @@ export function ChosenStep({ step, steps, onChange }) {
       </div>
     </header>
     ${executions.length > (mainExecution(step) ? 1 : 0) && html`<${Tries} step=${step} chosen=${execution} />`}
-    ${allows && (execution?.attempt && allows('output')
+    ${asks && html`<${ApprovalCard} key=${execution.run_id} run=${execution} zone=${zoneOfJob(name)} onAnswered=${onChange} />`}
+    ${allows && !asks && (execution?.attempt && allows('output')
     ? html`<${OutputPanel} key=${execution.id} path=${jobPath(name, 'executions', execution.id)} run=${execution} onEnd=${onChange} />`
     : html`<p class="card empty">${execution?.attempt ? NO_OUTPUT : `This step has no output${step.state.startsWith('waiting') ? ' yet' : ''}. ${detailOf(step)}`}</p>`)}
+    ${allows?.('output') && execution && html`<${RunFiles} key=${execution.id} run=${execution} />`}
   </div>`;
 }
 

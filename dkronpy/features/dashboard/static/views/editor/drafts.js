@@ -21,14 +21,14 @@ const ORIGIN = /^(imported_|recorded_with$|nrpe_command$)/;
 /** @param {any} job */
 const ownMetadata = (job) => Object.fromEntries(Object.entries(job.metadata ?? {}).filter(([key]) => !ORIGIN.test(key)));
 
-/** A copy of a job, without what identifies that one. @param {any} job */
-export const cloneOf = (job) => ({ ...job, name: `${job.name}-copy`, displayname: '', metadata: ownMetadata(job), hash_id: job.hash_id === job.name ? '' : job.hash_id });
+/** A copy of a job, without what identifies that one, and outside its chain. @param {any} job */
+export const cloneOf = (job) => ({ ...job, ...pick(BLANK, ['chain', 'first_step', 'on']), name: `${job.name}-copy`, displayname: '', metadata: ownMetadata(job), hash_id: job.hash_id === job.name ? '' : job.hash_id });
 
-/** A step that runs after a job. It belongs to the same folder and team, runs in the same place, and notifies the same people. @param {any} parent @param {AbortSignal} signal */
+/** A step that runs after a job. It belongs to the same chain, folder and team, runs in the same place, and notifies the same people. @param {any} parent @param {AbortSignal} signal */
 export async function stepAfter(parent, signal) {
   return {
     ...BLANK,
-    ...pick(parent, ['owner', 'owner_email', 'timezone', 'notify']),
+    ...pick(parent, ['owner', 'owner_email', 'timezone', 'notify', 'chain']),
     name: /^.*[-_]/.exec(parent.name)?.[0] ?? '',
     metadata: ownMetadata(parent),
     schedule: '',

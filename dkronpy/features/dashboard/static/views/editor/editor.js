@@ -6,6 +6,7 @@ import { inOwnWords } from '../../core/remedies.js';
 import { go, href, route } from '../../core/router.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { Dialog, toast } from '../../parts/dialog.js';
+import { EndedRuns } from '../../parts/ended-runs.js';
 import { lazy } from '../../parts/lazy.js';
 import { Failure, Heading } from '../../parts/page.js';
 import { Command } from './command.js';
@@ -26,6 +27,7 @@ import { FurtherOptions } from './options.js';
 import { Parameters } from './parameters.js';
 import { hasParents, ParentVariables } from './parents.js';
 import { Preview } from './preview.js';
+import { RoleField } from './role-field.js';
 import { Names } from './rows.js';
 import { Schedules } from './schedules.js';
 import { useTrial } from './script/trial.js';
@@ -157,6 +159,7 @@ function Form({ name, after, opened = null, start, pasted = false }) {
     </div>
     ${asking && html`<${Dialog} title="Save ${stored.record.name}?" onClose=${() => setAsking(false)}>
       ${Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>No changes.</p>`}
+      <${EndedRuns} before=${before} after=${draft} />
       <${TakeOver} source=${stored.record.source} />
       <div class="actions"><button type="button" class="button" onClick=${() => setAsking(false)}>Back</button>
         <button type="button" class="button primary" onClick=${store}>Save</button></div>
@@ -180,6 +183,7 @@ function Section({ form, section }) {
 function Part({ form, field }) {
   switch (field.kind) {
     case 'environment': return html`<${Environment} form=${form} path=${field.path} asText />`;
+    case 'role': return html`<${RoleField} form=${form} field=${field} />`;
     case 'names': return html`<${Names} form=${form} path=${field.path} kind=${field.of} label=${field.label} one=${field.one} most=${field.most} help=${field.help} />`;
     default: return html`<${Field} form=${form} field=${field} />`;
   }

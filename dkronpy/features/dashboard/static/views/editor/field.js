@@ -5,7 +5,7 @@ import { ScriptInput } from './script/input.js';
 import { FORMATS, Typed } from './typed.js';
 
 /** The ids of the autocomplete lists, by kind of field. */
-const LISTS = { zone: 'zones', job: 'jobs', calendar: 'calendars', group: 'groups', country: 'countries' };
+const LISTS = { zone: 'zones', job: 'jobs', calendar: 'calendars', group: 'groups', role: 'roles', country: 'countries' };
 /** Kinds with several values in one input, which shows the errors of all of them. */
 const COMPOSED = new Set(['items', 'words', 'pairs']);
 const FLAG = { on: true, off: false };

@@ -88,8 +88,19 @@ export const SECTIONS = [
   {
     title: 'Approval', hint: 'runs start without one', when: hereOrWith('approval'),
     fields: [
-      { path: 'approval.role', label: 'Role that approves each run', kind: 'text', switches: 'approval', help: 'Leave it empty to let runs start without approval.' },
+      { path: 'approval.role', label: 'Role that approves each run', kind: 'role', none: 'none: runs start without approval', switches: 'approval', help: 'Administrators may always answer.' },
       { path: 'approval.timeout', label: 'Wait for an answer', kind: 'text', when: (draft) => Boolean(draft.approval), help: 'How long a run waits, such as 4h. By default, one day.' },
+    ],
+  },
+  {
+    title: 'Chain', hint: 'it is no step of a chain', when: (draft) => draft.executor !== 'external',
+    fields: [
+      { path: 'chain', label: 'Step of the chain', kind: 'text', empty: '', help: 'Steps share the parameters, data and files of a run. Applying the chain’s file deletes the steps that it lacks.' },
+      {
+        path: 'on', label: 'It runs', kind: 'choice', when: (draft) => (draft.chain && !draft.first_step) || (draft.on ?? 'success') !== 'success',
+        choices: { success: 'if its parents have succeeded', failure: 'if an earlier step has failed', always: 'whatever became of the earlier steps' },
+      },
+      { path: 'first_step', label: 'It is the first step, whose overlap and approval hold for the whole chain', kind: 'flag', when: (draft) => draft.chain || draft.first_step },
     ],
   },
   { title: 'Notifications', hint: 'as the channels’ rules say', part: 'notify', paths: ['notify', 'grace', 'expected'] },
@@ -109,6 +120,7 @@ export const BLANK = Object.freeze({
   name: '', displayname: '', owner: '', owner_email: '', notes: '', schedule: '0 3 * * *', timezone: '', tags: {}, metadata: {}, disabled: false,
   shadow: false, ephemeral: false, executor: 'shell', executor_config: { command: '', shell: 'true' }, concurrency: 'allow', concurrency_groups: [],
   retries: 0, catchup: { window: null, policy: 'all' }, retry: { initial: '1s', maximum: '5m', on: 'same' }, calendars: [], blackouts: [], schedules: [], parameters: [], priority: 0, queue_limit: 100,
+  chain: '', first_step: false, on: 'success',
   notify: { to: null, on: ['failure', 'recovery'], every: '1d', after: '', level: 'normal', escalate: null, output: false }, grace: '1m', expected: '0s',
 });
 

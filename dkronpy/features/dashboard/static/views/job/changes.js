@@ -7,6 +7,7 @@ import { go, href } from '../../core/router.js';
 import { ms, relative, show } from '../../core/time.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { attempt, Dialog, toast } from '../../parts/dialog.js';
+import { EndedRuns } from '../../parts/ended-runs.js';
 import { undelete } from '../../parts/job-actions.js';
 import { Card, Failure } from '../../parts/page.js';
 import { RunList } from '../../parts/runs.js';
@@ -90,6 +91,7 @@ function BringBack({ name, version, now, zone, onClose }) {
   return html`<${Dialog} title="Bring back the version of ${time}?" onClose=${onClose}>
     ${!now ? html`<p>This creates the job again.${body.disabled || body.shadow ? '' : ' It runs when it is next due.'}</p>`
       : Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>The job has not changed since then.</p>`}
+    ${now && html`<${EndedRuns} before=${now} after=${body} />`}
     ${source && html`<p class="tone-warn">This job comes from ${source} on the servers. Bringing back a version detaches the job: the directory no longer changes it.</p>`}
     ${current.error && html`<${Failure} error=${current.error} />`}
     ${faults.length > 0 && html`<div class="error-box" role="alert">${faults.map(({ field, message }) => html`<p key=${field}>${field} ${message}</p>`)}</div>`}

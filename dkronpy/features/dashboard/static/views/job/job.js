@@ -83,7 +83,7 @@ function JobPage({ name }) {
   const repeatable = allows('run') && startsHere(job) && job.status.endsWith('failed');
   return html`
     <${Heading} title=${title}
-        crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>${title !== name && ` / ${name}`}`} aside=${html`<div class="row small ${job.silenced ? 'calm' : ''}"><${JobStatus} job=${withLastResult(job, recent.data?.[name])} /><${Marks} job=${job} /></div>`}>
+        crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>${job.chain && html` / <a href=${href(['chains', job.chain])}>${job.chain}</a>`}${title !== name && ` / ${name}`}`} aside=${html`<div class="row small ${job.silenced ? 'calm' : ''}"><${JobStatus} job=${withLastResult(job, recent.data?.[name])} /><${Marks} job=${job} /></div>`}>
       <${Actions} job=${job} allows=${allows} changed=${soon} />
     <//>
     ${job.shadow ? html`<div class="notice" role="note">This job is a shadow: its scheduled runs are only recorded, with the nodes that they would have used. Nothing starts, and nobody is told.</div>`

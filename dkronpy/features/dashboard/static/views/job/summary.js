@@ -49,7 +49,12 @@ function ScriptCard({ text }) {
   return html`<${Card} title="Script" aside=${lines > 1 && `${lines} lines`}><pre class="script-text" tabindex="0">${text}</pre><//>`;
 }
 
-const OVERLAPS = {
+export const CONDITIONS = { success: '', failure: ', if an earlier step has failed', always: ', whatever became of the earlier steps' };
+
+/** Who has to approve a job's runs; '' if nobody does. */
+export const approvalWords = ({ approval }) => (approval ? `each run waits up to ${approval.timeout} for the role ${approval.role}` : '');
+
+export const OVERLAPS = {
   allow: 'runs may overlap', forbid: 'skip the new run', queue_one: 'queue one run',
   queue_newest: 'queue only the newest run', queue: 'queue new runs',
   cancel_other: 'end the earlier run first', replace: 'kill the earlier run first',
@@ -81,6 +86,9 @@ function JobFacts({ job }) {
     ['Not before', moment(job.starts_at)],
     ['Not after', moment(job.expires_at)],
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
+    ['Chain', job.chain && html`${job.first_step ? 'first step' : 'step'} of <a href=${href(['chains', job.chain])}>${job.chain}</a>${CONDITIONS[job.on]}`],
+    ['Approval', approvalWords(job)],
+    ['Nothing to do', job.nothing_to_do.length > 0 && `on exit code ${job.nothing_to_do.join(' or ')}`],
     ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : job.executor !== 'shell' && job.executor],
     [TITLES[job.executor] ?? 'Options', !elsewhere && !scriptOf(job) && html`<${Command} job=${job} />`],
     ['Directory', code(cwd)],

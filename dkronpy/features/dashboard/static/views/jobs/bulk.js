@@ -5,6 +5,7 @@ import { ask, get, jobPath, postOnce } from '../../core/api.js';
 import { counted } from '../../core/words.js';
 import { NameList } from '../../parts/deleting.js';
 import { attempt, confirm, toast } from '../../parts/dialog.js';
+import { endingWords, runsEndedBy } from '../../parts/ended-runs.js';
 import { Icon } from '../../parts/icons.js';
 import { AFTER_DISABLING, endRuns, setDisabled, undelete } from '../../parts/job-actions.js';
 import { startsHere } from '../../parts/run-job.js';
@@ -16,19 +17,22 @@ const NAMED_IN_BAR = 5;
 const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first. You can bring jobs back for 7 days.';
 
 const notStarted = (job) => !startsHere(job) && (job.shadow ? 'shadow' : 'run elsewhere');
+/** A step that is selected together with its parent would run twice. */
+const followsOneOf = (job, names) => job.chain && !job.first_step && [job.parent_job, ...(job.depends_on?.parents ?? []).map((parent) => parent.job)].some((name) => names.includes(name))
+  && 'started by its chain';
 const turning = (disabled) => ({
-  need: 'edit', act: (name) => setDisabled(name, disabled), undo: (name) => setDisabled(name, !disabled),
+  need: 'edit', edit: { disabled }, act: (name) => setDisabled(name, disabled), undo: (name) => setDisabled(name, !disabled),
   objection: (job) => job.disabled === disabled && `already ${disabled ? 'disabled' : 'enabled'}`,
 });
 
 /**
- * `need`: what the user must be allowed to do; `objection`: why a job is left out; `order`: the groups of jobs, one after the other.
- * @typedef {{word: string, need: string, past: string, icon: string, danger?: boolean, note?: string, objection?: (job: any) => string | false,
+ * `need`: what the user must be allowed to do; `edit`: the fields that it changes; `objection`: why a job is left out; `order`: the groups of jobs, one after the other.
+ * @typedef {{word: string, need: string, past: string, icon: string, danger?: boolean, note?: string, edit?: object, objection?: (job: any, names: string[]) => string | false,
  *   order?: typeof dependentsFirst, act: (name: string) => Promise<unknown>, undo?: (name: string) => Promise<unknown>}} Action
  */
 /** @type {Action[]} */
 const ACTIONS = [
-  { word: 'Run', need: 'run', past: 'started', icon: 'play', objection: notStarted, act: (name) => postOnce(jobPath(name, 'run')) },
+  { word: 'Run', need: 'run', past: 'started', icon: 'play', objection: (job, names) => notStarted(job) || followsOneOf(job, names), act: (name) => postOnce(jobPath(name, 'run')) },
   {
     word: 'Run again', need: 'run', past: 'started again', icon: 'play', act: (name) => postOnce(jobPath(name, 'rerun')),
     objection: (job) => notStarted(job) || (job.status === 'success' && 'the newest run has succeeded'), // its last failure may be weeks old
@@ -42,20 +46,28 @@ const ACTIONS = [
   },
 ];
 
+/** Carry out the action with this word, after asking. Resolves to the names for which it failed, or to null if the user declines. @param {string} word @param {string[]} names */
+export async function actOn(word, names) {
+  const action = ACTIONS.find((one) => one.word === word);
+  const { waves, leftOut, ending } = await plan(action, names);
+  if (!(await confirmPlan(action, waves.flat(), leftOut, ending))) return null;
+  const { done, failures } = await inWaves(waves, action.act);
+  const succeeded = new Set(done.flat());
+  const undo = action.undo && succeeded.size ? () => revert(action, done) : undefined;
+  if (failures.length) toast(`${succeeded.size} ${action.past}; ${failures.length} failed and stay selected: ${failures[0]}`, true, '', undo);
+  else toast(`${counted(succeeded.size, 'job')} ${action.past}.`, false, '', undo);
+  return waves.flat().filter((name) => !succeeded.has(name));
+}
+
 /**
  * `names` are selected, and `shown` are on this page. `total` jobs match the filters, and `findAll()` resolves to their names.
  * `onSelect(names)` replaces the selection, and `onDone()` follows an action.
  */
 export function Bulk({ names, shown, total, findAll, onSelect, onDone }) {
-  const perform = async (/** @type {Action} */ action) => {
-    const { waves, leftOut } = await plan(action, names);
-    if (!(await confirmPlan(action, waves.flat(), leftOut))) return;
-    const { done, failures } = await inWaves(waves, action.act);
-    const succeeded = new Set(done.flat());
-    const undo = action.undo && succeeded.size ? () => revert(action, done) : undefined;
-    if (failures.length) toast(`${succeeded.size} ${action.past}; ${failures.length} failed and stay selected: ${failures[0]}`, true, '', undo);
-    else toast(`${counted(succeeded.size, 'job')} ${action.past}.`, false, '', undo);
-    onSelect(waves.flat().filter((name) => !succeeded.has(name)));
+  const perform = async (/** @type {Action} */ { word }) => {
+    const failed = await actOn(word, names);
+    if (!failed) return;
+    onSelect(failed);
     onDone();
   };
   const unseen = names.filter((name) => !shown.includes(name));
@@ -74,24 +86,26 @@ export function Bulk({ names, shown, total, findAll, onSelect, onDone }) {
   </div>`;
 }
 
-/** {waves, leftOut}: the names to act on, in groups, and why the others are left out. The jobs are read again, because the ticks may be old. */
-async function plan({ need, objection, order = (jobs) => [jobs] }, names) {
+/** {waves, leftOut, ending}: the names to act on, in groups, why the others are left out, and how many waiting runs it ends. The jobs are read again, because the ticks may be old. */
+async function plan({ need, edit, objection, order = (jobs) => [jobs] }, names) {
   const jobs = [];
   const leftOut = new Map();
+  const ending = new Set();
   const read = async (name) => {
     const job = await get(jobPath(name));
     const allowed = may('edit-all') || (await get('whoami', { job: name })).allows.includes(need);
-    const reason = allowed ? objection?.(job) : 'not allowed by your roles';
+    const reason = allowed ? objection?.(job, names) : 'not allowed by your roles';
     if (reason) leftOut.set(name, reason);
     else jobs.push(job);
+    if (!reason && edit) (await runsEndedBy(job, { ...job, ...edit })).forEach((run) => ending.add(run));
   };
   await each(names, (name) => read(name).catch((error) => leftOut.set(name, error.status === 404 ? 'deleted or renamed meanwhile' : error.message)));
-  return { waves: order(jobs, leftOut).map((wave) => wave.map(({ name }) => name)), leftOut };
+  return { waves: order(jobs, leftOut).map((wave) => wave.map(({ name }) => name)), leftOut, ending: ending.size };
 }
 
-function confirmPlan({ word, past, danger, note = '' }, names, leftOut) {
+function confirmPlan({ word, past, danger, note = '' }, names, leftOut, ending) {
   const reasons = Map.groupBy(leftOut.keys(), (name) => leftOut.get(name));
-  const details = html`${names.length > 0 && html`<${NameList} names=${names.toSorted()} />`}
+  const details = html`${ending > 0 && html`<p class="tone-warn">${endingWords(ending)}</p>`}${names.length > 0 && html`<${NameList} names=${names.toSorted()} />`}
     ${[...reasons].map(([reason, some]) => html`<p class="tone-warn">Left out (${reason}):</p><${NameList} names=${some.toSorted()} />`)}`;
   if (!names.length) return confirm(`No job can be ${past}`, 'Nothing was changed.', { action: '', refuse: 'Close', details });
   return confirm(`${word} ${counted(names.length, 'job')}`, `${word} ${names.length === 1 ? 'this job' : 'these jobs'}? ${note}`, { action: word, danger, details });

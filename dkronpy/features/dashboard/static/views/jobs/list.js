@@ -11,18 +11,26 @@ import { Pager } from '../../parts/pager.js';
 import { Bulk } from './bulk.js';
 
 const NAMES_AT_ONCE = 1000;
+const CHAIN_RUNS = 5; // each takes a search through all its steps
+const MAX_WATCHED_JOBS = 2 * PAGE; // more names may not fit into an address, so the list then hears of all jobs
 
-/** `filters` as the API takes them. `onShown(true)` is called once the jobs are there. */
+/** `filters` as the API takes them. `onShown(true)` is called once the jobs are there. A chain is one row, except in a folder, which may only have some of its steps. */
 export function JobList({ filters, onShown }) {
   const { sort = 'name', order = 'ASC', page = '1' } = route.value.query;
   const [marked, setMarked] = useState(new Set());
   const number = Math.max(Number.parseInt(page, 10) || 1, 1);
-  const query = { ...filters, _sort: sort, _order: order, _start: (number - 1) * PAGE, _end: number * PAGE };
+  const folds = !filters.by;
+  const query = { ...filters, fold_chains: folds || null, _sort: sort, _order: order, _start: (number - 1) * PAGE, _end: number * PAGE };
   const { data, error, reload, change } = useLoad((signal) => fetchPage(query, signal), [JSON.stringify(query)]);
   useEffect(() => data && onShown?.(true), [data === null]);
   const names = data?.jobs.map((job) => job.name) ?? [];
   const aboutJobs = (path) => (signal) => (names.length ? get(path, { job: names }, { signal }) : Promise.resolve({}));
   const recent = useLoad(aboutJobs('recent'), [names.join('\n')]);
+  const firstSteps = data?.jobs.filter((job) => folds && job.first_step).map((job) => job.name) ?? [];
+  const chains = useLoad((signal) => (firstSteps.length ? get('chain-runs', { job: firstSteps, limit: CHAIN_RUNS }, { signal }) : Promise.resolve({})), [firstSteps.join('\n')]);
+  const steps = Object.values(chains.data ?? {}).flatMap((chain) => chain.steps);
+  const shown = [...new Set([...names, ...steps])];
+  const chainsSoon = useThrottled(chains.refresh, 2000);
   const versions = data?.jobs.map((job) => job.name + job.updated_at).join('\n');
   const told = useLoad(aboutJobs('recipients'), [versions]);
   const schedules = useLoad(aboutJobs('schedule/descriptions'), [versions]);
@@ -31,7 +39,8 @@ export function JobList({ filters, onShown }) {
     reload();
     recent.reload();
   }, 1000);
-  useEvents(['job', 'execution', 'channel', 'silence'], names, (name, event) => {
+  useEvents(['job', 'execution', 'channel', 'silence'], shown.length > MAX_WATCHED_JOBS ? [] : shown, (name, event) => {
+    if (['ready', 'job'].includes(name) || (name === 'execution' && steps.includes(event.job_name))) chainsSoon();
     if (name === 'channel') told.reload();
     if (['ready', 'execution', 'silence'].includes(name)) soon();
     if (name !== 'job') return;
@@ -39,13 +48,13 @@ export function JobList({ filters, onShown }) {
     soon();
   });
   return html`
-    ${error && html`<${Failure} error=${error} />`}
+    ${(error ?? chains.error) && html`<${Failure} error=${error ?? chains.error} />`}
     ${data && html`<${Card} flush title="">
-      ${data.jobs.length ? html`<${JobsTable} jobs=${data.jobs} recent=${recent.data ?? {}} told=${told.data ?? {}} wordsOf=${wordsOf} sort=${sort} order=${order}
+      ${data.jobs.length ? html`<${JobsTable} jobs=${data.jobs} chains=${folds ? chains.data ?? {} : null} recent=${recent.data ?? {}} told=${told.data ?? {}} wordsOf=${wordsOf} sort=${sort} order=${order}
           marked=${marked} onMark=${setMarked} />` : html`<${Empty}>${Object.keys(filters).length ? 'No matching jobs.' : 'There are no jobs yet.'}<//>`}
       <${Pager} page=${number} size=${PAGE} total=${data.total} empty=${!data.jobs.length} onPage=${(next) => setQuery({ page: next === 1 ? '' : next })} />
     <//>`}
-    ${marked.size > 0 && html`<${Bulk} names=${[...marked]} shown=${names} total=${data?.total ?? 0} findAll=${() => fetchNames(filters)}
+    ${marked.size > 0 && html`<${Bulk} names=${[...marked]} shown=${shown} total=${data?.total ?? 0} findAll=${() => fetchNames(filters)}
       onSelect=${(selected) => setMarked(new Set(selected))} onDone=${reload} />`}`;
 }
 

@@ -18,6 +18,7 @@ import { Health } from './health.js';
 import { Running, Upcoming } from './now.js';
 import { Recovered, Unsettled } from './recovered.js';
 
+const Approvals = lazy(() => import('./approvals.js'), 'Approvals');
 const FirstJob = lazy(() => import('../start/first-job.js'), 'FirstJob');
 const FirstChannel = lazy(() => import('../start/first-channel.js'), 'FirstChannel');
 const NORMAL = '24h';
@@ -43,6 +44,7 @@ export function Overview() {
     ${state && html`<div class="stack">
       <${Health} state=${state} />
       ${error && !lost && html`<${Failure} error=${error} />`}
+      ${state.in_flight.queued > 0 && !lost && html`<${Approvals} />`}
       <${Broken} broken=${broken} count=${report && boundsOf(time).until ? report.broken_count : state.jobs.in_outage} state=${state} />
       ${report && html`<${Unsettled} report=${report} runs=${state.runs} /><${Recovered} report=${report} />`}
       ${broken && html`

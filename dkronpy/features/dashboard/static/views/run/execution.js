@@ -68,7 +68,7 @@ export function Execution({ job: name, run: runId, id }) {
       ${allows('run') && (job ? job.executor !== 'external' : isGone && !run.external_id) && html`<${EndButton} run=${run} />
         ${job && !job.shadow && !data.executions.some((one) => isOpen(one.state)) && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`}
     <//>
-    ${job && (run.parents.length > 0 || job.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
+    ${job && (run.parents.length > 0 || job.chain || job.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
     <div class="run-page">
       ${run.state === 'queued' && run.reason === 'approval' && !run.answer && html`<${ApprovalCard} key=${runId} run=${run} zone=${zone} onAnswered=${reload} />`}

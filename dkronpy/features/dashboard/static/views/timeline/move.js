@@ -7,6 +7,7 @@ import { href, route, setQuery } from '../../core/router.js';
 import { dayKey, homeOf, inZone, localTime, ms, show, VIEWER } from '../../core/time.js';
 import { counted } from '../../core/words.js';
 import { attempt } from '../../parts/dialog.js';
+import { EndedRuns } from '../../parts/ended-runs.js';
 import { ChangedRuns } from '../editor/whatif.js';
 import { iso, revealing } from './axis.js';
 import { discard, NO_QUESTION, Panel, useAnswer } from './panel.js';
@@ -81,6 +82,7 @@ export function MovePanel({ answer, onSaved }) {
     ${answer.data && html`<p><strong>${answer.data.description}</strong>${job && (job.timezone || here) && html` <span class="muted">${homeOf(job)}</span>`}</p>`}
     ${answer.data && !changes && html`<p class="muted">Nothing changes yet. Drag the bar, press ← or → on its row, or type a time or a schedule.</p>`}
     ${changes && html`<${Overlaps} name=${name} ...${answer.data} />${job && html`<${ChangedRuns} before=${job} timing=${changes} />`}`}
+    ${changes && job && allows?.('edit') && html`<${EndedRuns} before=${job} after=${{ ...job, ...changes }} />`}
     ${changes && allows && !allows('edit') && html`<p class="muted">Your roles don’t allow you to save this.</p>`}
     ${changes && allows?.('edit') && job?.source && html`<p class="tone-warn">This job comes from ${job.source} on the servers. Change it there, or detach it: the directory then no longer changes it.</p>`}
   <//>`;

@@ -1,0 +1,24 @@
+"""A stored chain as one entry of the list of jobs, and its history."""
+
+from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.values.units import SECOND
+from tests.integration.api.runs.test_executions import NOW, create, listed, ran
+
+
+async def test_a_chain_is_listed_by_its_first_step_and_its_runs_are_paged(node, api) -> None:
+    await create(api, chain="etl", first_step=True)
+    await create(api, name="after", schedule="", parent_job="job1", chain="etl")
+    await create(api, name="alone")
+    assert [job["name"] for job in await listed(api, "/v1/jobs?fold_chains=true")] == ["alone", "job1"]
+    assert [job["name"] for job in await listed(api, "/v1/jobs?fold_chains=true&q=after")] == ["job1"]
+    for age in (3, 2, 1):
+        await node.finish(ran(NOW - age * 60 * SECOND, ExecutionState.FAILED), b"")
+    path = "/v1/chain-runs?job=job1&job=after&job=alone&limit=2"
+    [(first, newest)] = (await (await api.get(path)).json()).items()
+    assert (first, newest["steps"], [run["state"] for run in newest["runs"]]) == (
+        "job1",
+        ["after", "job1"],
+        ["failed"] * 2,
+    )
+    older = (await (await api.get(f"{path}&until={newest['older']}")).json())["job1"]
+    assert ([run["run_id"] for run in older["runs"]], older["older"]) == ([str(NOW - 180 * SECOND)], None)
