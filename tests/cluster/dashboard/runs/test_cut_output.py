@@ -30,7 +30,7 @@ def test_the_viewer_and_its_search_say_that_most_is_missing(dashboard, runs):
 
 def test_a_comparison_has_both_ends_and_every_changed_line(dashboard, runs):
     dashboard.open(f"/jobs/cut/compare/{runs[1]}?with={runs[0]}")
-    dashboard.browser.shows("is only compared in part", "bytes are missing here")
+    dashboard.browser.shows("is only compared in part", "lag 04:10:00")
     before, after = (changed_lines(dashboard.browser, side) for side in ("before", "after"))
     assert (before[0], after[0], before[-1], after[-1]) == (
         "timeout (300s)",

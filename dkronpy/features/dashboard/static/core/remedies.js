@@ -19,6 +19,7 @@ const REMEDIES = [
   [/run dkron unpause/g, 'resume it'],
   [/use dkron cluster remove/g, 'choose “Remove”'],
   [/: dkron token revoke \S+/g, ', revoke it under Settings, Access.'],
+  [/use --no-service/g, 'install no service'],
   [/, or use --log/g, ''],
   [/import it with --shadow/g, 'import it as a shadow'],
 ];

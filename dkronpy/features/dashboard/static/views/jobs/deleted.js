@@ -31,7 +31,7 @@ export function DeletedJobs() {
     <div class="filters" role="search"><${TextFilter} name="q" label="Search deleted jobs" className="search" /></div>
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">${jobs.length ? html`<div class="scroll"><table class="table as-cards">
-      <thead><tr>${['Job', 'Deleted', 'Kept until'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}<th scope="col"><span class="unseen">Actions</span></th></tr></thead>
+      <thead><tr>${['Job', 'Deleted', 'Kept'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}<th scope="col"><span class="unseen">Actions</span></th></tr></thead>
       <tbody>${jobs.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE).map((job) => html`<${Row} key=${job.name + job.deleted_at} job=${job} isLast=${isLast(job)} onChange=${reload} />`)}</tbody>
     </table></div><${Pager} page=${page} size=${PAGE_SIZE} total=${jobs.length} onPage=${(/** @type {number} */ to) => setQuery({ page: to })} />`
       : html`<${Empty}>${q ? 'No matching jobs.' : 'No job was deleted in the last 7 days.'}<//>`}<//>`}`;
@@ -47,8 +47,8 @@ function Row({ job: { name, deleted_at: deleted, deleted_by: author, expires_at:
   };
   return html`<tr>
     <td class="first"><span class="name">${name}</span>${!isLast && html` <span class="muted small">an earlier job of this name</span>`}</td>
-    <td title=${show(deleted)}>${relative(deleted)}${byPerson(author)}</td>
-    <td class="wide muted">until ${show(expires, 'short')}</td>
+    <td title=${show(deleted)}>deleted ${relative(deleted)}${byPerson(author)}</td>
+    <td class="wide muted">kept until ${show(expires, 'short')}</td>
     <td class="acts">${isLast && may('edit') && html`<div class="row">
       <button type="button" class="button" aria-label="Bring back ${name}" onClick=${bringBack}>Bring back</button>
       <button type="button" class="button plain" aria-label="Delete for good: ${name}" onClick=${purge}>Delete for good…</button></div>`}</td>

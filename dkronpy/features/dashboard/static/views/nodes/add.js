@@ -9,7 +9,7 @@ import { useDraft, useSaving } from '../editor/form.js';
 
 /**
  * @typedef {{environment: Record<string, string>, arguments: string[]}} CommandLine
- * @typedef {{command: CommandLine, same_machine: boolean, notes: string[], restart?: CommandLine}} Joining
+ * @typedef {{command: CommandLine, same_machine: boolean, notes: string[], restart?: CommandLine, dialsOut: boolean}} Joining With `dialsOut`, the user has asked for that.
  */
 
 const KINDS = { outbound: 'An agent that dials out', gossip: 'An agent in the cluster’s network', server: 'A server' };
@@ -44,7 +44,7 @@ function Form({ onMade, onClose }) {
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
     const body = { agent: kind !== 'server', gossip: kind === 'gossip', ttl, service, ...(kind === 'outbound' && terms) };
-    return save(() => post('join-command', body).then(onMade));
+    return save(() => post('join-command', body).then((answer) => onMade({ ...answer, dialsOut: kind === 'outbound' })));
   };
   const field = (/** @type {object} */ about) => html`<${Field} form=${form} field=${{ wide: true, empty: '', ...about }} />`;
   return html`<form class="stack" onSubmit=${submit} novalidate>
@@ -64,8 +64,10 @@ function Form({ onMade, onClose }) {
 }
 
 /** @param {{joining: Joining, onClose: () => void}} props */
-function Instructions({ joining: { command, same_machine: sameMachine, notes, restart }, onClose }) {
+function Instructions({ joining: { command, same_machine: sameMachine, notes, restart, dialsOut }, onClose }) {
+  const gossipsInstead = dialsOut && !command.arguments.includes('--join-token');
   return html`
+    ${gossipsInstead && html`<p class="tone-warn">This agent won’t dial out, and can’t be revoked alone: that takes a cluster with a key, which other machines can reach.</p>`}
     <p>${sameMachine ? 'This cluster only listens on its own machine, so enter this there.' : html`<a href="docs/start/install.md" target="_blank">Install dkronpy</a> on the machine, and enter this there.`}
       ${' '}Whoever has the command can join, so keep it like a password.</p>
     ${notes.map((note) => html`<p key=${note} class="muted path">${inOwnWords(note)}</p>`)}

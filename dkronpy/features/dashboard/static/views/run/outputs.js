@@ -2,7 +2,6 @@
 import { html, useMemo } from '../../lib.js';
 import { align } from '../../core/alignment.js';
 import { ask, jobPath } from '../../core/api.js';
-import { counted } from '../../core/words.js';
 import { plainText } from '../../output/ansi.js';
 import { isOpen } from '../../parts/state.js';
 import { AlignedLines, countLines } from '../../parts/text-difference.js';
@@ -18,6 +17,7 @@ const HEAD_BYTES = 32_000;
 const TAIL_BYTES = 512 * 1024;
 const HEAD_LINES = 2000;
 const TAIL_LINES = 8000;
+const GAP_LINE = '… a part is missing here …';
 
 /** The stored bytes from `offset` to the next gap, but not many more than `most`. @param {Execution} run @param {number} offset @param {number} most @param {AbortSignal} signal */
 async function fetchPart(run, offset, most, signal) {
@@ -44,13 +44,17 @@ async function fetchParts(run, signal) {
 export async function fetchOutput(run, signal) {
   const parts = (await fetchParts(run, signal)).filter(({ text }) => text);
   const gaps = parts.map(({ start }, place) => start - (parts[place - 1]?.end ?? 0));
-  const text = parts.map((part, place) => (gaps[place] ? `${place ? '\n' : ''}… ${counted(gaps[place], 'byte')} are missing here …\n` : '') + part.text).join('');
+  const text = parts.map((part, place) => {
+    // A cut splits a line, at another place in each run.
+    const whole = part.text.slice(gaps[place] ? part.text.indexOf('\n') + 1 : 0, gaps[place + 1] ? part.text.lastIndexOf('\n') + 1 || undefined : undefined);
+    return gaps[place] ? `${GAP_LINE}\n${whole}` : whole;
+  }).join('');
   const all = text ? text.replace(/\n$/, '').split('\n') : [];
   const surplus = all.length - HEAD_LINES - TAIL_LINES;
-  const lines = (surplus > 0 ? [...all.slice(0, HEAD_LINES), `… ${countLines(surplus)} are left out here …`, ...all.slice(-TAIL_LINES)] : all).map(plainText);
+  const lines = (surplus > 0 ? [...all.slice(0, HEAD_LINES), GAP_LINE, ...all.slice(-TAIL_LINES)] : all).map(plainText);
   let gap = '';
   if (!lines.length && run.output_size > 0) gap = 'is no longer kept';
-  else if (surplus > 0 || gaps.some(Boolean)) gap = 'is only compared in part. A line marks what is missing, and the numbers skip it';
+  else if (surplus > 0 || gaps.some(Boolean)) gap = 'is only compared in part. The line numbers skip what is missing';
   else if (isOpen(run.state)) gap = 'is still being written';
   else if ((parts.at(-1)?.end ?? 0) < run.output_size) gap = 'lacks its end';
   return { lines, gap };

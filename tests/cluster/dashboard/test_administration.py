@@ -1,4 +1,4 @@
-"""Adding a machine and shutting it out."""
+"""What administrators do: add a machine and shut it out, change the settings, and make a link."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 
-def test_a_machine_is_added_outlives_its_token_and_is_revoked(dashboard, make_agent, tmp_path):
+def test_a_machine_is_added_and_revoked(dashboard, make_agent, tmp_path):
     browser, server = dashboard.browser, make_agent(options=[f"--encrypt={KEY}"]).start()
     page = f"http://{HOST}:{server.port}/ui/#"
     browser.open(f"{page}/nodes")
@@ -48,3 +48,30 @@ def test_a_machine_is_added_outlives_its_token_and_is_revoked(dashboard, make_ag
     finally:
         browser.open("about:blank")
         branch.clean_up()
+
+
+def test_the_cluster_gets_a_variable_and_a_job_a_link(dashboard):
+    browser, server = dashboard.browser, dashboard.server
+    before = server.call("GET", "/v1/settings")
+    dashboard.open("/cluster")
+    browser.click("button", "Add a variable")
+    browser.fill("#field-env-0-name", "STAGE")
+    browser.fill("#field-env-0-value", "test")
+    dashboard.look("cluster-settings")
+    browser.click("button", "Save")
+    browser.shows("Saved the settings.")
+    assert server.call("GET", "/v1/settings")["env"] == {"STAGE": "test"}
+    server.call("PUT", "/v1/settings", {"env": before["env"]})
+
+    dashboard.job("linked", schedule="@manually")
+    dashboard.open("/jobs/linked?dialog=link")
+    browser.click("dialog button", "Create")
+    server.call("POST", browser.text_of("dialog pre").removeprefix(dashboard.origin))
+    dashboard.look("link")
+    browser.click("button", "Done")
+    browser.find(".last-runs", "Succeeded")
+    browser.click("summary", "More")
+    browser.click("button", "Delete its runs")
+    browser.click("dialog button", "Delete")
+    browser.find(".last-runs", "No runs yet.")
+    dashboard.delete("linked")
