@@ -684,6 +684,42 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
         '421': {$ref: '#/components/responses/Misdirected'}
+  /v1/chain-runs:
+    get:
+      operationId: chainRuns
+      x-needs: view
+      tags: [executions]
+      summary: The latest runs of the chains that these jobs begin, each with its outcome. Other jobs are left out, and so are steps that
+        the caller may not see.
+      parameters:
+      - name: job
+        in: query
+        schema:
+          type: array
+          items: {type: string}
+          maxItems: 200
+      - name: limit
+        description: Runs of each chain.
+        in: query
+        schema: {type: integer, minimum: 1, maximum: 20, default: 10}
+      - name: until
+        description: Only runs that began at this time or before.
+        in: query
+        schema: {type: string, format: date-time}
+      responses:
+        '200':
+          description: By the name of the first step.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: {$ref: '#/components/schemas/ChainHistory'}
+        '400': {$ref: '#/components/responses/BadRequest'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '421': {$ref: '#/components/responses/Misdirected'}
+        '503': {$ref: '#/components/responses/Unavailable'}
   /v1/channels:
     get:
       operationId: channels
@@ -1350,6 +1386,11 @@ paths:
         description: The chain of which the job is a step.
         in: query
         schema: {type: string}
+      - name: fold_chains
+        description: Lists a chain once, by its first step, if any of its steps matches.
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
       - {$ref: '#/components/parameters/group'}
       - {$ref: '#/components/parameters/calendar'}
       - name: channel
@@ -1566,6 +1607,11 @@ paths:
         description: The chain of which the job is a step.
         in: query
         schema: {type: string}
+      - name: fold_chains
+        description: Lists a chain once, by its first step, if any of its steps matches.
+        in: query
+        allowEmptyValue: true
+        schema: {$ref: '#/components/schemas/Switch'}
       - {$ref: '#/components/parameters/group'}
       - {$ref: '#/components/parameters/calendar'}
       - name: channel
@@ -8065,6 +8111,10 @@ components:
           type: array
           items: {type: string}
           description: What else changes, such as runs that end.
+        ended_runs:
+          type: array
+          items: {type: string}
+          description: The ids of the waiting runs that the change ends, because they need approval.
     Approval:
       type: object
       description: A run that waits for approval, and what it would run with.
@@ -8369,6 +8419,44 @@ components:
           description: Each step comes after its parents.
         truncated: {type: boolean, description: 'Whether steps or reruns may be missing, because there are too many steps or newer runs
             to search.'}
+    ChainHistory:
+      type: object
+      description: A stored chain and its latest runs.
+      required: [steps, runs, older]
+      properties:
+        steps:
+          type: array
+          items: {type: string}
+        runs:
+          type: array
+          items: {$ref: '#/components/schemas/ChainOutcome'}
+          description: The newest first.
+        older: {type: string, format: date-time, nullable: true, description: The `until` for the runs before these; null if there are none.}
+    ChainOutcome:
+      type: object
+      description: One run of a chain, including the reruns of its steps.
+      required: [run_id, time, state, started_at, finished_at, steps, needs_approval]
+      properties:
+        run_id:
+          allOf:
+          - {$ref: '#/components/schemas/RunId'}
+          description: That of its first step.
+        time: {type: string, format: date-time, description: The time that it runs for.}
+        state:
+          type: string
+          enum: [running, waiting, success, failed, incomplete]
+        started_at: {type: string, format: date-time, nullable: true}
+        finished_at: {type: string, format: date-time, nullable: true}
+        steps:
+          type: object
+          additionalProperties:
+            type: string
+            enum: [running, waiting, waiting_for_parent, failed, blocked, skipped, unknown, success, not_needed, added_later]
+          description: Each step comes after its parents.
+        needs_approval:
+          type: array
+          items: {type: string}
+          description: The steps that wait for an approval.
     ChainRun:
       type: object
       description: A run of a step.

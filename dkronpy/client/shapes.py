@@ -66,6 +66,8 @@ class Applied(TypedDict):
     """Where the job runs, unless it is disabled or was not written."""
     notes: NotRequired[list[str]]
     """What else changes, such as runs that end."""
+    ended_runs: NotRequired[list[str]]
+    """The ids of the waiting runs that the change ends, because they need approval."""
 
 
 class Approval(TypedDict):

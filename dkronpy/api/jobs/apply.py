@@ -87,6 +87,8 @@ class AppliedSchema(msgspec.Struct, frozen=True):
     """Where the job runs, unless it is disabled or was not written."""
     notes: list[str] | UnsetType
     """What else changes, such as runs that end."""
+    ended_runs: Sequence[str] | UnsetType = UNSET
+    """The ids of the waiting runs that the change ends, because they need approval."""
 
 
 async def read_bulk_json(request: Request) -> Any:
@@ -299,9 +301,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             notes.append("it keeps its approval, which the file leaves out. To remove it, write approval: null")
         if plan.ended_runs and not plan.problem:
             notes.append(f"the change ends its waiting runs, because they need approval: {join_names(plan.ended_runs)}")
-        return AppliedSchema(
-            "job", name, plan.action, changes, fires, problem, plan.warnings or UNSET, placement, notes or UNSET
-        )
+        details = plan.warnings or UNSET, placement, notes or UNSET, plan.ended_runs or UNSET
+        return AppliedSchema("job", name, plan.action, changes, fires, problem, *details)
 
 
 def _split_batch(batch: Sequence[JobPlan]) -> list[list[JobPlan]]:
