@@ -24,6 +24,7 @@ OPTIONS: Final = {
 _SCRIPTS: Final = ("script", "script_file")
 """These may stand there, too. They are moved once a file that they name has been read."""
 ALL_OPTIONS: Final = (*OPTIONS, *_SCRIPTS)
+_SHORT_FIELDS: Final = frozenset((*ALL_OPTIONS, "description", "$schema"))
 _WORK: Final = ("command", "url", *_SCRIPTS)
 _DETAILS: Final = tuple(option for option in OPTIONS if option not in _WORK)
 _UNUSED_DETAILS: Final = {"shell": ("method", "headers", "body"), "http": ("env", "cwd"), "external": _DETAILS}
@@ -92,7 +93,7 @@ def expand_job(job: Mapping[str, Any]) -> Fields:
 
 def is_long_form(job: Mapping[str, Any]) -> bool:
     """A quick check that `expand_job` has nothing to do."""
-    return job.keys().isdisjoint((*ALL_OPTIONS, "description")) and not any(map(_is_extension, job))
+    return _SHORT_FIELDS.isdisjoint(job) and "x-" not in "".join(job)
 
 
 def without_extensions(fields: Mapping[str, Any]) -> Fields:

@@ -17,6 +17,7 @@ from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.job_variables import find_shell_references, find_variable_errors, with_env_placeholders
 from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
+from dkronpy.core.model.references import may_have_references
 from dkronpy.core.model.runs.files import NO_FILES_IN_STORE, find_file_options
 from dkronpy.core.options import executors
 from dkronpy.core.options.dkron_compat import Notes
@@ -130,6 +131,8 @@ def _check(
 
 def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
     """Write into a job what its texts mean here, but not in other schedulers. Texts that `old` has stay as they are."""
+    if not any("\n" in text or "$" in text for text in job.executor_config.values()):
+        return job
     config = with_stop_line(job.executor, job.executor_config, old.executor_config if old else {}, job.intended)
     if config is not job.executor_config:
         job = msgspec.structs.replace(job, executor_config=config)
@@ -144,6 +147,8 @@ def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNa
         mistakes = () if dialect.is_foreign else find_shell_references(job, known.variables or ())
         return errors + [(field, message) for field, message in mistakes if field not in job.intended]
 
+    if not (may_have_references(job) or "$" in "".join(job.executor_config.values())):
+        return []
     errors = find(job)
     kept = find(old) if errors and old is not None else []
     return [error for error in errors if error not in kept]
