@@ -32,6 +32,7 @@ from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.writers.secrets import SecretCipher
 from dkronpy.storage.history.contract import History, HistoryError
+from dkronpy.storage.history.sqlite.oversized_log import remove_oversized_log
 from dkronpy.storage.history.total_limit import TotalLimit
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.storage.store.monitored import MonitoredStore
@@ -103,6 +104,8 @@ class ServerStorage:
     async def open(self, stack: AsyncExitStack) -> None:
         """Open the store and the history, until the stack is closed. Raises StartError."""
         settings = self._context.settings()
+        if settings.history_file is not None:  # The store may need the room.
+            await asyncio.to_thread(remove_oversized_log, settings.history_file)
         needs_key = settings.encrypt is None and self.replication is not None
         self._local_key = load_store_key(settings.data_dir, create=needs_key)
         try:

@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 
 _WAL_SIZE_LIMIT_BYTES = 64 << 20
 """The write-ahead log shrinks to this size after a long read has made it grow."""
-_SMALL_WAL_BYTES = 4 << 20
+SMALL_WAL_BYTES = 4 << 20
 """The same once the disk has been nearly full."""
 _LAST_BYTES = 16 << 20
 """The file never grows into this much of a disk, so that the store can still take the edit that shortens it."""
@@ -73,14 +73,13 @@ def migrate(connection: sqlite3.Connection, path: Path) -> None:
     if not objects:
         connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
     connection.execute("PRAGMA journal_mode = WAL")
-    if _measure_log(path) > _SMALL_WAL_BYTES:  # A server that was killed may have left a log that fills the disk.
-        _shrink_log(connection, path)
     for number, script in enumerate(schema.MIGRATIONS[version:], version + 1):
         set_version = f"PRAGMA application_id = {schema.APPLICATION_ID}; PRAGMA user_version = {number};"
         connection.executescript(f"BEGIN IMMEDIATE; {script} {set_version} COMMIT;")
     stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
     if missing := [script for name, script in schema.UNVERSIONED_OBJECTS.items() if name not in stored]:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
+    connection.executescript(schema.RECONCILE_MOVES_SQL)
 
 
 def measure_growth(disk_free: int, disk_size: int) -> int:
@@ -97,7 +96,7 @@ def commit_batch(connection: sqlite3.Connection, path: Path, batch: Sequence[Con
         return _commit(connection, path, batch)
     is_low = disk.free < MAX_RESERVED_BYTES
     growth = measure_growth(disk.free, disk.total)
-    if not growth and _measure_log(path) > _LAST_BYTES:  # A long read keeps the log from being reused.
+    if not growth and measure_log(path) > _LAST_BYTES:  # A long read keeps the log from being reused.
         message = f"the history {path} failed: its write-ahead log has no room; free some space on its disk"
         outcomes: list[WorkOutcome] = [(None, HistoryFullError(message)) for _ in batch]
     else:
@@ -112,9 +111,9 @@ def _shrink_log(connection: sqlite3.Connection, path: Path) -> None:
     """Keep the write-ahead log small, as far as readers allow. SQLite only reuses it once it is large, and keeps its
     size after a failed write. It would take the store's last room. A little stays, for deletions on a full disk."""
     try:
-        connection.execute(f"PRAGMA journal_size_limit = {_SMALL_WAL_BYTES}").fetchall()
+        connection.execute(f"PRAGMA journal_size_limit = {SMALL_WAL_BYTES}").fetchall()
         _, frames, moved = connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
-        if frames == moved and _measure_log(path) > _SMALL_WAL_BYTES:
+        if frames == moved and measure_log(path) > SMALL_WAL_BYTES:
             (timeout,) = connection.execute("PRAGMA busy_timeout").fetchone()
             connection.execute(f"PRAGMA busy_timeout = {_READERS_TIMEOUT_MS}").fetchall()
             try:
@@ -125,7 +124,7 @@ def _shrink_log(connection: sqlite3.Connection, path: Path) -> None:
         log.debug("the history %s can't be checkpointed: %s", path, error)
 
 
-def _measure_log(path: Path) -> int:
+def measure_log(path: Path) -> int:
     try:
         return os.stat(f"{path.resolve()}-wal").st_size
     except FileNotFoundError:

@@ -2,7 +2,7 @@
 
 The table `moved_archive` has the key under which an archive's pieces are stored, and the job that now owns them. For a
 job in the trash, that is all. Otherwise the pieces follow later, because release 0.5.0 only looks for them under their
-owner's name. Each server does that in its own file."""
+owner's name. Pieces without an owner are deleted. Each server does that in its own file."""
 
 from collections.abc import Collection, Sequence
 from typing import Final
@@ -10,7 +10,7 @@ from typing import Final
 from dkronpy.core.model.deleted_job import TRASH_MARK
 from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.files import archive_key
-from dkronpy.storage.history.bulk import move_all, move_some
+from dkronpy.storage.history.bulk import delete_some, move_all, move_some
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.tables import KEY_COLUMNS, same_key
 
@@ -60,6 +60,7 @@ class TablesWithMovedArchives(IndexedTables):
     async def continue_moves(self) -> None:
         for *columns, owner in await self._sql.fetch(_NEXT_SQL):
             keys = [ExecutionKey(*columns)]
-            if not await move_some(keys, owner, self):
-                await move_all(keys, owner, self)
-                await self._sql.delete("moved_archive", KEY_COLUMNS, keys)
+            if await (move_some(keys, owner, self) if owner else delete_some(keys, self)):
+                return
+            await (move_all(keys, owner, self) if owner else self._sql.delete("output", KEY_COLUMNS, keys))
+            await self._sql.delete("moved_archive", KEY_COLUMNS, keys)

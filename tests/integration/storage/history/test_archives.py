@@ -2,6 +2,8 @@
 
 import hashlib
 import random
+import sqlite3
+from contextlib import closing
 from functools import partial
 
 import pytest
@@ -14,7 +16,7 @@ from dkronpy.storage.history import bulk
 from dkronpy.storage.history.archives import read_archive
 from dkronpy.storage.history.contract import HistoryFullError, RetentionPolicy
 from dkronpy.storage.history.total_limit import TotalLimit
-from tests.integration.storage.history.conftest import SECOND, T0, FixedPins, piece, ran
+from tests.integration.storage.history.conftest import SECOND, T0, FixedPins, piece, ran, sqlite
 from tests.integration.storage.history.test_retention import kept, prune
 
 DATA = random.Random(0).randbytes(600_000)
@@ -165,3 +167,16 @@ async def test_a_bundle_lists_the_last_attempt_of_each_node(make_with_files) -> 
         await history.write([failed, *last], [])
         bundle = files.bundle_archives(archives := [one.archive for one in last])
         assert await files.unbundle(partial(read_archive, history, "a", bundle), bundle) == archives
+
+
+async def test_a_file_returns_from_a_release_that_knows_no_moved_archives(path) -> None:
+    async with sqlite(path) as history:
+        undeleted, purged = await leave_files(history, "a"), await leave_files(history, "b")
+        for run in (undeleted, purged):
+            await history.move([run.key], f"{run.job}~deleted-1")
+    with closing(sqlite3.connect(path, autocommit=True)) as connection:
+        connection.execute("UPDATE execution SET job = 'a' WHERE job = 'a~deleted-1'")
+        connection.execute("DELETE FROM execution WHERE job = 'b~deleted-1'")
+    async with sqlite(path) as history:
+        await history.finish_moves()
+        assert (await read(history, undeleted), await history.measure_outputs()) == (DATA, {"a": len(DATA)})
