@@ -77,9 +77,14 @@ class Blobs:
         self.stored_at |= dict.fromkeys((path.name for path in paths), time.monotonic())
 
     async def put(self, data: bytes, peers: Mapping[str, str]) -> str:
-        """Store a blob durably on this server and on enough peers for a majority. Return its name. Raises BlobError."""
-        await self._ask(peers, PutBlob(data), (len(peers) + 1) // 2, "too few servers take output")
-        return await self._save(data)
+        """Store a blob durably on a majority of the servers, and return its name. Raises BlobError."""
+        others = (len(peers) + 1) // 2
+        await self._ask(peers, PutBlob(data), others, "too few servers take output")
+        try:
+            return await self._save(data)
+        except BlobError as error:  # A server with a full disk may go on leading for minutes.
+            await self._ask(peers, PutBlob(data), others + 1, f"{error}, and too few other servers take output")
+            return blob_name(data)
 
     async def get(self, name: str, peers: Mapping[str, str]) -> bytes:
         """Return a blob from this server's disk, or else from a peer. Raises BlobError."""

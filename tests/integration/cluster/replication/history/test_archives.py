@@ -31,3 +31,12 @@ async def test_without_a_majority_files_wait_but_results_do_not(servers) -> None
         await one.history.write_output(SMALL)
     await result
     assert await one.history.get(*run.key) == run
+
+
+async def test_the_other_servers_take_the_files_if_the_writer_cannot(servers) -> None:
+    members = await servers.grown()
+    members[0].history._blobs._directory.touch()
+    run = await leave_files(members[0].history)
+    for server in members:
+        await server.history.catch_up()
+        assert await read(server.history, run) == DATA
