@@ -2153,7 +2153,7 @@ paths:
                   enum: [missing, failed, all, null]
                   nullable: true
                   default: missing
-                  description: '`missing`: fires that did not run. `failed`: also fires whose run did not succeed. `all`: all fires.'
+                  description: '`missing`: fires that did not run. `failed`: also fires whose run or chain failed. `all`: all fires.'
                 parallel: {type: integer, maximum: 100, minimum: 1, nullable: true, default: 1}
                 dry_run: {type: boolean, nullable: true, default: false, description: Only return the fires that would run.}
               required: [from]

@@ -301,6 +301,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             notes.append("it keeps its approval, which the file leaves out. To remove it, write approval: null")
         if plan.ended_runs and not plan.problem:
             notes.append(f"the change ends its waiting runs, because they need approval: {join_names(plan.ended_runs)}")
+            if any(step.is_handler for step in self._mirror.chains.steps_of(plan.job).values()):
+                notes.append("a step that ends this way counts as missed, so the steps with on run after it")
         details = plan.warnings or UNSET, placement, notes or UNSET, plan.ended_runs or UNSET
         return AppliedSchema("job", name, plan.action, changes, fires, problem, *details)
 

@@ -29,6 +29,8 @@ def with_default_nodes(job: Job, old: Job | None, jobs: Mapping[str, Job]) -> Jo
         return job  # It is saved as it was read, even if its parents have got tags since.
     if job.every_node or (job.every_node is None and "every_node" in job.intended):
         return replace(job, every_node=True)
+    if job.same_node and job.is_handler:  # It follows whichever step has run last.
+        return replace(job, every_node=False)
     parents = [parent for name in job.parents if (parent := jobs.get(name)) and not parent.is_external]
     wanted = [{(key, strip_tag_count(tag)) for key, tag in parent.tags.items()} for parent in parents]
     narrowest = max(wanted, key=len, default=set[tuple[str, str]]())

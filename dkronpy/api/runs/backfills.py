@@ -174,7 +174,7 @@ class BackfillRoutes(ContextResource, tag="jobs"):
 
         from: The first fire may be at this time. Without an offset, it is in the job's time zone.
         to: The last fire may be at this time, or at any time on this date; now, if it is not given.
-        policy: `missing`: fires that did not run. `failed`: also fires whose run did not succeed. `all`: all fires.
+        policy: `missing`: fires that did not run. `failed`: also fires whose run or chain failed. `all`: all fires.
         dry_run: Only return the fires that would run.
         200: This was a dry run, or there is nothing to run.
         201: The backfill has been created."""
@@ -260,12 +260,16 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     async def _read_past(self, job: Job, since: TimeNs, until: TimeNs | None, backfilled: _TimeRanges) -> JobPast:
         cursor = self._mirror.cursor
         state = state_of(self._mirror, job.name)
+        later_steps: list[Execution] = []
+        for name in [name for name, step in self._mirror.chains.steps_of(job).items() if step.is_later_step]:
+            later_steps += (await self._executions.newest(ExecutionQuery(job=name, since=since)))[0]
         return JobPast(
             edits=await self._catalog.jobs.list_edits(job.name),
             executions=await self._read_executions(job.name, since, until),
             backfilled=backfilled,
             exclusions=self._context.exclusions,
             is_decided=lambda fire: cursor is not None and is_decided(cursor.value, state, job, fire),
+            later_steps=later_steps,
         )
 
     async def _read_executions(self, name: str, since: TimeNs, until: TimeNs | None) -> list[Execution]:

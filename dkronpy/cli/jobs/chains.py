@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents
 from dkronpy.console.context import CommandContext, CommandError
-from dkronpy.console.output import Detail, OutputFormat
+from dkronpy.console.output import Detail
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ _CHAIN_DETAILS = (
 
 def show_chain(context: CommandContext, _arguments: Namespace, steps: Sequence[Job]) -> None:
     from dkronpy.cli.jobs.apply.exported import export_jobs
-    from dkronpy.cli.runs.chains import describe_newest_run
+    from dkronpy.cli.runs.chains import describe_run, fetch_newest_run
 
     first = steps[0]
     if context.output.format.is_structured:
@@ -34,15 +34,15 @@ def show_chain(context: CommandContext, _arguments: Namespace, steps: Sequence[J
     details = [each for each in describe_job(first, context.now, (), "") if each.title in _CHAIN_DETAILS]
     width = max(len(job["name"]) for job in steps)
     lines = "\n".join(f"{job['name']:{width}}  {_describe_step(job)}" for job in steps)
-    newest = describe_newest_run(context, first["name"])
+    newest = fetch_newest_run(context, first["name"])
     summary = {"name": first["chain"], "disabled": first["disabled"], "steps": [job["name"] for job in steps]}
     context.output.print_details(
-        summary if context.output.format is OutputFormat.TABULAR else first,
+        summary | {"state": newest["state"] if newest else ""},
         Detail("Chain", first["chain"]),
         Detail("State", "disabled" if first["disabled"] else ""),
         *details,
         Detail("Steps", lines),
-        *newest,
+        *describe_run(newest, "Newest run"),
     )
 
 

@@ -4,7 +4,7 @@ A shadow is a job whose fires are recorded but start nothing."""
 
 from argparse import Namespace
 from collections import deque
-from collections.abc import Generator, Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Final, cast
@@ -21,7 +21,7 @@ from dkronpy.console.parser import CommandParser, add_count, add_flag, add_pairs
 from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
-    from dkronpy.client import DeletedJob, Execution, Explanation, Job, NearbyFire
+    from dkronpy.client import Chain, DeletedJob, Execution, Explanation, Job, NearbyFire
 
 _VERDICT_STYLES = {
     **dict.fromkeys(("ran", "will_run"), "green"),
@@ -222,6 +222,7 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
     deleted: list[Job | DeletedJob] = []
 
     remaining = deque[str](arguments.names)
+    chains: dict[str, str] = {}
 
     def delete_each() -> Iterator[Job | DeletedJob]:
         while remaining:
@@ -231,6 +232,7 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
             except NotFound:
                 if steps := fetch_steps(context.client, name):
                     remaining.extendleft(reversed([*list_deletions(steps)]))
+                    chains.update((job["name"], name) for job in steps)
                     continue
                 if not arguments.purge:
                     raise
@@ -241,7 +243,8 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
             yield deleted[-1]
 
     def describe(job: Job | DeletedJob) -> str:
-        way_back = " for good." if arguments.purge else f". To bring it back: dkron job undelete {job['name']}"
+        name = chains.get(job["name"], job["name"])
+        way_back = " for good." if arguments.purge else f". To bring it back: dkron job undelete {name}"
         return f"Deleted job {job['name']}{way_back}"
 
     try:
@@ -371,12 +374,12 @@ def _explain_chain(context: CommandContext, arguments: Namespace, _steps: Sequen
     explain_job(context, arguments, with_steps=True)
 
 
-def _describe_steps(context: CommandContext, explanation: Explanation) -> Iterable[Detail]:
-    from dkronpy.cli.runs.chains import describe_newest_run, describe_run
+def _fetch_explained_run(context: CommandContext, explanation: Explanation) -> Chain | None:
+    from dkronpy.cli.runs.chains import fetch_newest_run
 
     if executions := explanation["executions"]:
-        return describe_run(context, explanation["job"], executions[0]["group"], "The chain")
-    return describe_newest_run(context, explanation["job"])
+        return context.client.chain(explanation["job"], executions[0]["group"])
+    return fetch_newest_run(context, explanation["job"])
 
 
 def explain_job(context: CommandContext, arguments: Namespace, *, with_steps: bool = False) -> None:
@@ -386,13 +389,21 @@ def explain_job(context: CommandContext, arguments: Namespace, *, with_steps: bo
     defined_at = explanation["definition_since"]
     since = f"since {format_time(defined_at)}, by {explanation['definition_by']}" if defined_at else ""
     verdict = explanation["verdict"].replace("_", " ")
+    data: Mapping[str, object] = explanation
+    steps: Iterable[Detail] = ()
+    if with_steps and (chain := _fetch_explained_run(context, explanation)):
+        from dkronpy.cli.runs.chains import describe_run
+
+        states = {step["job_name"]: step["state"] for step in chain["steps"]}
+        data = {**explanation, "chain_state": chain["state"], "steps": states}
+        steps = describe_run(chain, "The chain" if explanation["executions"] else "Newest run")
     context.output.print_details(
-        explanation,
+        data,
         Detail("Job", explanation["job"]),
         Detail("At", format_time(explanation["at"])),
         Detail("Verdict", verdict, _VERDICT_STYLES.get(explanation["verdict"], "")),
         Detail("Because", explanation["explanation"]),
-        *(_describe_steps(context, explanation) if with_steps else ()),
+        *steps,
         *_describe_recipients(explanation),
         Detail("Before", _format_nearby_fires(explanation["before"])),
         Detail("After", _format_nearby_fires(explanation.get("after", ()))),

@@ -49,20 +49,21 @@ def await_chain(context: CommandContext, job: str, group: int, *, follow: bool) 
         return ExitCode.OK
     context.warn("the chain failed" if chain["state"] == "failed" else "the chain is incomplete")
     for row in rows:
-        if row["state"] == "failed":
+        if row["state"] == "failed" or (row["state"] == "skipped" and row["run_id"]):
             context.note(f"  Run again from there: dkron job rerun {row['job_name']} {row['run_id']} --follow --chain")
     return ExitCode.RUN_FAILED
 
 
-def describe_newest_run(context: CommandContext, first_step: str) -> Iterator[Detail]:
-    if newest := fetch_newest_execution(context.client, first_step):
-        yield from describe_run(context, first_step, newest["group"], "Newest run")
+def fetch_newest_run(context: CommandContext, first_step: str) -> Chain | None:
+    newest = fetch_newest_execution(context.client, first_step)
+    return context.client.chain(first_step, newest["group"]) if newest else None
 
 
-def describe_run(context: CommandContext, job: str, group: int, label: str) -> Iterator[Detail]:
+def describe_run(chain: Chain | None, label: str) -> Iterator[Detail]:
     """Yield the outcome of a chain's run, and that of each step."""
-    chain = context.client.chain(job, group)
-    yield Detail(label, f"{chain['state']} ({group})", state_style(chain["state"]))
+    if chain is None:
+        return
+    yield Detail(label, chain["state"], state_style(chain["state"]))
     for row in map(_summarize, chain["steps"]):
         outcome = f"{row['state'].replace('_', ' ')}: {row['cause']}"
         yield Detail(f"  {row['job_name']}", outcome.removesuffix(": "))

@@ -4,6 +4,7 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from dkronpy.cli.runs.chains import fetch_newest_run
 from dkronpy.cli.runs.triggers import add_start_options, await_run, request_once
 from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
@@ -44,10 +45,19 @@ def add_commands_to(group: CommandParser) -> None:
 
 
 def _rerun_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> int:
-    """Repeat a whole run of the chain, or go on from the first step whose newest run has failed."""
-    if arguments.id is None:
-        failing = (job["name"] for job in steps if job["status"] in ("failed", "partially_failed"))
-        arguments.name = next(failing, arguments.name)
+    """Go on from the step that has the run, or else from the first one that has failed or was skipped."""
+    names = [job["name"] for job in steps]
+    if arguments.id:
+        run_id = arguments.id.partition("-")[0]
+        query = {"group": run_id, "skipped": "true", "output_size_limit": "0"}
+        owners = (name for name in names if run_id.isdecimal() and any(context.client.executions(name, query, limit=1)))
+        arguments.name = next(owners, names[0])
+    elif failing := [job["name"] for job in steps if job["status"] in ("failed", "partially_failed")]:
+        arguments.name = failing[0]
+    elif chain := fetch_newest_run(context, names[0]):
+        for step in reversed(chain["steps"]):
+            if step["state"] == "skipped" and step["runs"]:
+                arguments.name, arguments.id = step["job_name"], step["runs"][0]["run_id"]
     arguments.chain = arguments.chain or arguments.follow or arguments.wait
     return rerun_job(context, arguments)
 

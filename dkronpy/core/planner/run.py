@@ -106,6 +106,11 @@ class Run:
         return self.is_complete and self.may_have_run and self.status() is JobStatus.SUCCESS
 
     @property
+    def has_failed(self) -> bool:
+        """Whether a complete run has not succeeded, or should have taken place and did not."""
+        return not self.succeeded if self.may_have_run else self.first.should_have_run
+
+    @property
     def is_fully_archived(self) -> bool:
         """Whether the run has ended, the history holds all of it, and its reports and dependent jobs are handled."""
         return len(self.archived) == len(self.executions) and self.is_complete and not self.dependents

@@ -144,3 +144,29 @@ def test_a_trial_of_a_step_gets_what_earlier_steps_passed_on(server, apply, tmp_
     run_chain(server, "tried")
     dkron(server, "job", "try", str(tmp_path / "jobs.yml"), "tried-load")
     assert (tmp_path / "log").read_text().splitlines() == ["false 2 2 1 2", "clean false", "false 2 2 1 2"]
+
+
+def test_a_backfill_knows_that_a_later_step_has_failed(server, apply, tmp_path):
+    apply("{name: past, schedule: '@daily', cwd: HERE, steps: [{name: a, command: date}, {name: b, command: cat ok}]}")
+
+    def backfill(**options):
+        times = {"from": "2020-01-01T00:00:00", "to": "2020-01-01T12:00:00", "policy": "failed"}
+        return server.call("POST", "/v1/jobs/past-a/backfill", times | options).json["left_out"]
+
+    backfill()
+    until(lambda: any(each["state"] == "failed" for each in server.executions("past-b")), 60, "the step has failed")
+    assert backfill(dry_run=True) == {}
+    (tmp_path / "ok").touch()
+    assert run_chain(server, "past", server.executions("past-b")[0]["run_id"], command="rerun")["b"] == "success"
+    assert backfill(dry_run=True) == {"succeeded": 1}
+
+
+def test_a_handler_with_same_node_takes_no_tags_from_a_step_that_may_not_run(server, apply):
+    apply("""
+    name: cleaned
+    steps:
+      - {name: export, command: "false"}
+      - {name: load, command: date, tags: {role: db}, intended: [no_node]}
+      - {name: clean, command: date, on: always, same_node: true}
+    """)
+    assert run_chain(server, "cleaned", code=5) == {"export": "failed", "load": "blocked", "clean": "success"}

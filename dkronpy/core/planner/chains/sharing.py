@@ -35,7 +35,6 @@ def hand_on(run: Run, job: Job, steps: Collection[Job]) -> SharedContext:
     files = () if has_own_files else list_parent_archives(first)
     fits = json_size(files) <= MAX_SHARED_BYTES
     needs_nodes = any(step.same_node and step.is_handler for step in steps)
-    has_failed = not run.succeeded if run.may_have_run else first.should_have_run
     approved = shared.approved
     if not first.follows_step:
         needs_approval = first.approval is not None and any(step.first_step and step.approval for step in steps)
@@ -47,7 +46,7 @@ def hand_on(run: Run, job: Job, steps: Collection[Job]) -> SharedContext:
         data,
         files if fits else (),
         (tuple(each.node for each in results) or shared.nodes) if needs_nodes else (),
-        shared.failed or (job.name if has_failed else ""),
+        shared.failed or (job.name if run.has_failed else ""),
         approved,
         shared.lacks_env,
         not has_own_files and (not fits or lacks_files(run.first, job)),

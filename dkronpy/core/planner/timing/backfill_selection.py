@@ -62,6 +62,8 @@ class JobPast:
     backfilled: Sequence[tuple[TimeNs, TimeNs]]
     exclusions: Exclusions
     is_decided: Callable[[TimeNs], bool]
+    later_steps: Iterable[Execution] = ()
+    """The executions of the other steps, if the job begins a chain."""
 
 
 def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: JobPast) -> BackfillSelection:
@@ -115,6 +117,13 @@ class _FireIndex:
             else:
                 self._runs[fire].append(run)
         self._schedules: dict[int, Schedule | None] = {}
+        self._steps: dict[TimeNs, dict[str, Run]] = defaultdict(dict)
+        """The newest run of each later step, by the time of its chain."""
+        by_step: dict[tuple[int, str], list[Execution]] = defaultdict(list)
+        for execution in past.later_steps:
+            by_step[execution.run_id, execution.job].append(execution)
+        for run in (Run(executions) for _, executions in sorted(by_step.items())):
+            self._steps[run.first.chain_time][run.job] = run
 
     def omission_reason(self, job: Job, fire: TimeNs, policy: BackfillPolicy) -> BackfillOmission | None:
         if not self._past.is_decided(fire):
@@ -122,11 +131,12 @@ class _FireIndex:
         if self._past.exclusions.find_for_past(job, fire) is not None:
             return BackfillOmission.EXCLUDED
         runs = self._runs.get(fire, ())
-        if not all(run.is_complete for run in runs):
+        steps = self._steps.get(fire, {}).values()
+        if not all(run.is_complete for run in (*runs, *steps)):
             return BackfillOmission.IN_FLIGHT
         if policy is BackfillPolicy.ALL:
             return None
-        if any(run.status() is JobStatus.SUCCESS for run in runs):
+        if any(run.status() is JobStatus.SUCCESS for run in runs) and not any(step.has_failed for step in steps):
             return BackfillOmission.SUCCEEDED
         if runs:
             return None if policy is BackfillPolicy.FAILED else BackfillOmission.FAILED
