@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 _MAX_DIFFERENCES_PER_JOB_AND_TOPIC: Final = 5
 _MAX_LISTED_JOBS: Final = 3
 _HEADINGS_BY_EFFECT: Final = {
-    "broken": "These don't work in this release, so fix them before the upgrade:",
+    "broken": "These don't work in this release until you fix them:",
+    "disabled": "These are disabled, and need a fix before you enable them:",
     "refused": "These keep working, but are refused in a new job, or when you change that field:",
 }
 _DIFFERENCES_LISTING: Final = Listing(

@@ -2,13 +2,14 @@
 
 import asyncio
 import math
-from collections.abc import Collection
+from collections.abc import Sequence
 from itertools import batched
 from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault
 from dkronpy.features.feature import Feature, FeatureHost
-from dkronpy.features.replay.rules import RuleViolation, check_job, check_role, check_settings
+from dkronpy.features.replay.rules import Effect, RuleViolation, check_job, check_role, check_settings
+from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.plain_text import pluralize
 
@@ -24,12 +25,15 @@ _LIST_COMMAND: Final = "dkron replay --from 1h"
 
 class RulesFeature(Feature):
     """This release validates what it writes. So everything is only checked when a server has started, and when the
-    servers' releases have changed. In between, only what has failed is checked again."""
+    servers' releases have changed. In between, it checks again what has failed. Once any job has, it also checks every
+    job that is written, because a rename, an undelete or enabling a job brings back an old definition."""
 
     def __init__(self, host: FeatureHost) -> None:
         super().__init__(host)
         self._violations: list[RuleViolation] = []
         self._checked_releases: set[str] | None = None
+        self._has_found_job = False
+        self._written_jobs: set[str] = set()
         self.tasks = (self._run,)
         self.checks = (
             ClusterCheck(
@@ -46,30 +50,37 @@ class RulesFeature(Feature):
         return [f"{_TITLE} To list them: {_LIST_COMMAND}"] if self._violations else []
 
     async def _run(self) -> None:
-        await self._host.mirror.loaded.wait()
-        await run_periodically(self._check, CHECK_INTERVAL_SECONDS)
+        mirror = self._host.mirror
+        await mirror.loaded.wait()
+        with mirror.subscribed(self._note_writes, mirror.keys.job):
+            await run_periodically(self._check, CHECK_INTERVAL_SECONDS)
+
+    def _note_writes(self, changes: Sequence[RecordChange]) -> None:
+        if self._has_found_job:
+            self._written_jobs.update(change.name for change in changes)
 
     async def _check(self) -> None:
         mirror = self._host.mirror
         releases = {node.tags.get("version", "") for node in self._host.nodes() if node.is_server}
-        checks_all = releases != self._checked_releases
-        if not (checks_all or self._violations):
+        roles = {each.name for each in self._violations if each.kind == "role"}
+        jobs = {each.name for each in self._violations if each.kind == "job"} | self._written_jobs
+        self._written_jobs = set()
+        if releases != self._checked_releases:
+            roles, jobs = [*mirror.roles], [*mirror.definitions]
+        elif not (self._violations or jobs):
             return
-
-        def select(kind: str, names: Collection[str]) -> list[str]:
-            return [*names] if checks_all else [*{each.name: None for each in self._violations if each.kind == kind}]
-
         violations = check_settings({} if mirror.settings is None else mirror.settings.value.env)
-        for names in batched(select("role", mirror.roles), _BATCH_SIZE, strict=False):
+        for names in batched(roles, _BATCH_SIZE, strict=False):
             for stored in filter(None, map(mirror.roles.get, names)):
                 violations += check_role(stored.value.to_document())
             await asyncio.sleep(_BATCH_PAUSE_SECONDS)
-        for names in batched(select("job", mirror.definitions), _BATCH_SIZE, strict=False):
+        for names in batched(jobs, _BATCH_SIZE, strict=False):
             for job in filter(None, map(mirror.definitions.get, names)):
-                if not job.disabled:
-                    violations += check_job(job)
+                if found := check_job(job):
+                    self._has_found_job = True
+                    violations += [each for each in found if each.effect is Effect.BROKEN]
             await asyncio.sleep(_BATCH_PAUSE_SECONDS)
-        self._violations, self._checked_releases = violations, releases
+        self._violations, self._checked_releases = sorted(violations), releases
 
     def _find_faults(self) -> dict[str, Fault]:
         if self._checked_releases is None:  # Until the first check has ended, an alarm is neither raised nor ended.

@@ -74,7 +74,7 @@ GAP_MESSAGES: Final = {
 }
 NEVER_CHECKED_TEXT: Final = (
     "the choice of nodes, when a server led, deleted jobs, what shadows would have done, how runs are ended, what "
-    "executors do, the nodes' own settings and files, and notifications"
+    "executors do, the nodes' own settings and files, notifications, and whatever your roles hide"
 )
 
 

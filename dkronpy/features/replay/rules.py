@@ -23,6 +23,8 @@ from dkronpy.features.replay.recording import StoredDocuments
 class Effect(StrEnum):
     BROKEN = "broken"
     """It doesn't work as it is stored."""
+    DISABLED = "disabled"
+    """The job would be broken if it were enabled."""
     REFUSED = "refused"
     """It keeps working, but the field is refused when it is changed, and so is a new job that has it."""
 
@@ -43,7 +45,8 @@ class RuleViolation(NamedTuple):
 def check_job(job: Job) -> list[RuleViolation]:
     """Return what keeps a job from firing, or fails each of its runs. The planner and the runner check the same."""
     problems = [*validate_timing(job)[1], *check_executor_config(job.executor, job.executor_config)]
-    return [RuleViolation("job", job.name, Effect.BROKEN, *problem) for problem in problems]
+    effect = Effect.DISABLED if job.disabled else Effect.BROKEN
+    return [RuleViolation("job", job.name, effect, *problem) for problem in problems]
 
 
 def check_role(document: dict[str, Any]) -> list[RuleViolation]:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.dependency import Dependency, Parent
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
+from dkronpy.core.model.nodes.member import EXECUTORS_TAG, PROTOCOL_LEVEL, PROTOCOL_TAG, Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.records import Cursor, Pause, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
@@ -107,7 +107,8 @@ class ReplayScenario:
                 scheduler.timeline.remove(name)
         scheduler.exclusions = self.exclusions
         executors = ",".join(job.executor for job in jobs.values())
-        scheduler.nodes.members = [Member(SCENARIO_NODE, "", 0, {EXECUTORS_TAG: executors})]
+        tags = {EXECUTORS_TAG: executors, PROTOCOL_TAG: str(PROTOCOL_LEVEL)}
+        scheduler.nodes.members = [Member(SCENARIO_NODE, "", 0, tags)]
         scheduler.nodes.spools = {SCENARIO_NODE: SCENARIO_NODE}
         scheduler.update_candidates()
         return scheduler

@@ -26,10 +26,10 @@ JOBS = [
     shell("literal", "echo $HOME"),
 ]
 VIOLATIONS = [
-    ("job", "off", "broken", "executor_config.command"),
     ("job", "operators", "broken", "executor_config.command"),
     ("role", "shop", "broken", "users"),
     ("settings", "", "broken", "env.PW"),
+    ("job", "off", "disabled", "executor_config.command"),
     ("job", "literal", "refused", "executor_config.command"),
 ]
 
@@ -60,8 +60,8 @@ def test_replay_names_each_with_its_fix(upgraded, tmp_path):
     for source in (api, f"--backup={backup}"):
         violations = json.loads(forked.dkron("replay", "--from=1h", "--format=json", source, code=1))["violations"]
         assert [(each["kind"], each["name"], each["effect"], each["field"]) for each in violations] == VIOLATIONS
-        assert "executor_config.shell" in violations[1]["problem"]
-    assert "job literal: executor_config.command" in forked.dkron("replay", "literal", "--from=1h", source)
+        assert "executor_config.shell" in violations[0]["problem"]
+    assert "job literal: executor_config.command" in forked.dkron("replay", "literal", "off", "--from=1h", source)
 
 
 def test_the_alarm_names_what_does_not_work_until_it_is_fixed(upgraded):
@@ -79,3 +79,7 @@ def test_the_alarm_names_what_does_not_work_until_it_is_fixed(upgraded):
     assert upgraded.call("DELETE", "/v1/roles/shop").status == 200
     assert upgraded.call("PUT", "/v1/settings", {}).status == 200
     until(lambda: "dkron replay" not in warnings(), 60, "the warning has ended")
+
+    upgraded.post("/v1/jobs/off/rename", {"name": "on"})
+    upgraded.post("/v1/jobs/on/toggle")
+    until(lambda: "dkron replay" in warnings(), 60, "the warning is back")

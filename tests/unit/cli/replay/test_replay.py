@@ -24,7 +24,8 @@ def backup(tmp_path: Path) -> str:
     world = World(0, faults=False)
     world.fail_rate = 0
     world.take_lead()
-    shell = {"executor": "shell", "executor_config": {"command": "true"}}
+    # only nodes of this release run it
+    shell = {"executor": "shell", "executor_config": {"command": "true", "cwd": "~"}}
     world.put(Job("tick", schedule="*/10 * * * * *", **shell))
     world.put(Job("nowhere", schedule="0 * * * * *", tags={"node": "none"}, **shell))
     world.advance(100 * SECOND)
