@@ -27,8 +27,8 @@ _INTERNAL_TAGS = {
 _DEFAULT_TAGS = {"role": "dkron", "region": "global", "dc": "dc1"}
 _REMOVAL_NOTE = """\
 If it has the cluster's key, it can join again and read all secrets,
-until you change the key with dkron keyring. If it dials out, its key has ended, but not
-the join token of its fleet. If the machine is in a stranger's hands: dkron node revoke"""
+until you change the key with dkron keyring. If it dials out, its key has ended,
+but not the join token of its fleet. For a stolen machine: dkron node revoke"""
 
 
 def is_server(member: Member) -> bool:

@@ -17,10 +17,12 @@ from dkronpy.features.alerts.watchdog.cluster_faults import MAX_LISTED_DUPLICATE
 from dkronpy.storage.catalog.home import find_home, read_home
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange
+from dkronpy.storage.store.contract import StoreError
+from dkronpy.util.periodic import run_periodically
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
 
-HOME_CHECK_INTERVAL_SECONDS: Final = 1.0
+_CHECK_INTERVAL_SECONDS: Final = 1.0
 
 
 @dataclass(eq=False, repr=False)
@@ -38,12 +40,17 @@ class HomeKeeper:
         self._searched: Home | None = None
         """The home for which `_kept` was last filled. That means scanning all jobs."""
         self._kept: set[str] = set()
-        self.mirror.subscribe(self._on_jobs_changed, self.mirror.keys.job)
+
+    async def run(self, is_leader: Callable[[], bool]) -> None:
+        warning = "can't record where jobs without tags run"
+        with self.mirror.subscribed(self._on_jobs_changed, self.mirror.keys.job):
+            await run_periodically(
+                self.record, _CHECK_INTERVAL_SECONDS, only_if=is_leader, retry_on=StoreError, warning=warning
+            )
 
     def find_faults(self) -> dict[str, Fault]:
         """Return a fault if jobs stay on their node, although the cluster has grown."""
-        home = find_home(self.mirror, self.nodes())
-        if home is None or home != self._searched or not self._kept:
+        if not self._kept or (home := find_home(self.mirror, self.nodes())) is None or home != self._searched:
             return {}
         details = (
             f"The cluster has grown, and these may need the files of {home.node}, so they don't run while it is down: "

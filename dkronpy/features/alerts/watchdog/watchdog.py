@@ -31,12 +31,11 @@ from dkronpy.features.alerts.watchdog.cluster_faults import (
 from dkronpy.features.alerts.watchdog.growth import GrowthWatcher, was_single_node
 from dkronpy.features.alerts.watchdog.health_poller import HealthPoller
 from dkronpy.features.alerts.watchdog.heartbeat import send_heartbeats
-from dkronpy.features.alerts.watchdog.home import HOME_CHECK_INTERVAL_SECONDS, HomeKeeper
+from dkronpy.features.alerts.watchdog.home import HomeKeeper
 from dkronpy.features.alerts.watchdog.node_faults import START_FAILURE_CHECK, clock_faults
 from dkronpy.features.alerts.watchdog.overdue_fires import MAX_DECISION_DELAY_NS, OverdueFireDetector
 from dkronpy.features.alerts.watchdog.standstill import STANDSTILL_CHECK, SchedulingStandstill, StandstillReporter
 from dkronpy.features.feature import FeatureHost
-from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.tasks import start_critical_task
 
@@ -90,14 +89,7 @@ class Watchdog:
             start_critical_task(group, run_periodically(self._check_fires, 1), "the check for overdue fires")
             start_critical_task(group, self._poller.run(), "the questions to the nodes")
             start_critical_task(group, run_periodically(self._reconcile_alarms, CHECK_INTERVAL_SECONDS), "the alarms")
-            homing = run_periodically(
-                self._home.record,
-                HOME_CHECK_INTERVAL_SECONDS,
-                only_if=self._host.is_leader,
-                retry_on=StoreError,
-                warning="can't record where jobs without tags run",
-            )
-            start_critical_task(group, homing, "the home of jobs without tags")
+            start_critical_task(group, self._home.run(self._host.is_leader), "the home of jobs without tags")
             standstills = run_periodically(self._report_standstills, CHECK_INTERVAL_SECONDS)
             start_critical_task(group, standstills, "the report of standstills")
             if url := self._host.settings().heartbeat_url:

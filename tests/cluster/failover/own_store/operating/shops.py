@@ -7,6 +7,7 @@ import shutil
 import time
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
@@ -18,9 +19,9 @@ from dkronpy.core.values.units import SECOND
 from tests.cluster.failover.own_store.operating.fleet import Fleet
 from tests.cluster.failover.own_store.operating.machines import Machine
 from tests.support.agents.dialling import Branch
-from tests.support.waiting import until
+from tests.support.waiting import WaitTimeout, until
 
-MOST_MACHINES = 4
+MOST_MACHINES = 5
 _IN_FLIGHT_SECONDS = 4
 """A run that was sent just before a revocation may start for as long as its start lease lasts."""
 
@@ -50,15 +51,16 @@ class Shops:
         self._ledger.touch()
 
     def start(self) -> None:
-        """The first shop is in every copy of a server's disk. The second one is in none, but its token is."""
+        """The first shop is in every copy of a server's disk. Of the second, only the token is, and of the third nothing."""
         server = self.fleet.serving()[0]
         spec = {"agent": True, "service": False, "ttl": "1d", "tags": {"role": "shop"}}
-        self._fleet_token = server.call("POST", "/v1/join-command", spec)["command"]["arguments"][2]
+        token = server.call("POST", "/v1/join-command", spec)["command"]["arguments"][2]
         self._add(server)
         self.fleet.settle()
         for machine in self.fleet.machines:
             machine.save_copy()
-        self._add(server, self._fleet_token)
+        self._add(server, token)
+        self._add(server)
         self.fleet.settle()
 
     def clean_up(self) -> None:
@@ -83,9 +85,10 @@ class Shops:
             if has_room and not shop.revoked_at:
                 yield "clone", f"start a clone of {name}", partial(self._clone, shop)
             if server and not shop.revoked_at and shop.enrolled_by in self.fleet.kept:
-                yield "revoke", f"revoke {name}", partial(self._revoke, shop, server)
+                if sum(not other.revoked_at for other in self.shops) > 2:  # Two are left for the last check.
+                    yield "revoke", f"revoke {name}", partial(self._revoke, shop, server)
                 if len(shop.running) == 1:
-                    yield "retire", f"retire {name}", partial(server.dkron, "leave", f"--node={name}")
+                    yield "retire", f"retire {name}", partial(self._retire, shop, server)
 
     def _new_machine(self, *options: str) -> Branch:
         folder = next(self._folders)
@@ -112,6 +115,14 @@ class Shops:
         _copy_disk(original.data, clone.data)
         shop.machines.append(clone)
         clone.launch()
+
+    def _retire(self, shop: Shop, server: Machine) -> None:
+        """The agent stops, unless it is cut off from the servers. Then the operator switches its machine off."""
+        (machine,) = shop.running
+        server.dkron("leave", f"--node={shop.name}")
+        with suppress(WaitTimeout):
+            assert machine.wait(20) == 0
+        machine.clean_up()
 
     def _revoke(self, shop: Shop, server: Machine) -> None:
         server.dkron("node", "revoke", shop.name)
@@ -143,6 +154,8 @@ class Shops:
         since = time.time()
         for shop in self.shops:
             self._write_job(shop, server)  # The job may have been lost with a disk.
+            if not shop.running:
+                shop.machines[0].launch()
         for shop in self.shops:
             if not shop.revoked_at:
                 outcome = until(partial(self._find_outcome, shop, server, since), 120, f"{shop.name} works or is named")
@@ -150,8 +163,7 @@ class Shops:
         self.check_ledger()
 
     def _find_outcome(self, shop: Shop, server: Machine, since: float) -> str:
-        if not shop.running:
-            return "is off"
+        assert shop.running, f"the agent of {shop.name} has stopped by itself"
         alarms = [alarm["name"] for alarm in server.call("GET", "/v1/overview")["alarms"] if shop.name in alarm["text"]]
         if self._has_run(shop, since) and (len(shop.running) == 1 or "copy" in alarms):
             return "works"
