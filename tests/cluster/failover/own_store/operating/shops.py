@@ -51,7 +51,7 @@ class Shops:
         self._ledger.touch()
 
     def start(self) -> None:
-        """The first shop is in every copy of a server's disk. Of the second, only the token is, and of the third nothing."""
+        """The copies of the disks have the first shop, only the token of the second, and nothing of the third."""
         server = self.fleet.serving()[0]
         spec = {"agent": True, "service": False, "ttl": "1d", "tags": {"role": "shop"}}
         token = server.call("POST", "/v1/join-command", spec)["command"]["arguments"][2]
