@@ -7,9 +7,12 @@ import pytest
 import yaml
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.planner.timing import fires
 from dkronpy.core.schedule import parse
 from dkronpy.core.values.units import SECOND
+from dkronpy.features.replay.outcomes import OUTCOME_RUNS, describe_outcome
+from dkronpy.features.replay.scenarios import ReplayScenario
 from dkronpy.storage.backup.file import BackupWriter
 from tests.simulation.world import World
 from tests.support.features.recorded import backup_of
@@ -25,7 +28,7 @@ def backup(tmp_path: Path) -> str:
     world.fail_rate = 0
     world.take_lead()
     # only nodes of this release run it
-    shell = {"executor": "shell", "executor_config": {"command": "true", "cwd": "~"}}
+    shell = {"executor": "shell", "executor_config": {"command": "true"}}
     world.put(Job("tick", schedule="*/10 * * * * *", **shell))
     world.put(Job("nowhere", schedule="0 * * * * *", tags={"node": "none"}, **shell))
     world.advance(100 * SECOND)
@@ -49,6 +52,12 @@ def test_without_differences_it_says_what_was_checked_and_what_was_not(dkron: Dk
     assert "2027-01-15 09:00:00 to 2027-01-15 09:01:30, 2 jobs:" in result.out
     assert mentions(result.out, "9 decisions…none")
     assert mentions(result.out, "1 decision of nowhere:…which nodes")
+
+
+def test_a_job_that_needs_this_release_finds_a_node() -> None:
+    job = Job("home", schedule="* * * * * *", executor="shell", executor_config={"command": "pwd", "cwd": "~"})
+    run = ReplayScenario(job, 10 * SECOND).decide(Execution("home", 10 * SECOND, fire=10 * SECOND))
+    assert describe_outcome(run) == OUTCOME_RUNS
 
 
 def test_a_period_without_decisions_proves_nothing(dkron: Dkron, backup: str) -> None:
