@@ -92,7 +92,9 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     unknown = [run for run in other.executions("tick") if run["reason"] == "unknown_outcome"]
     assert len(unknown) >= 2
     assert command[:4] == ["dkron", "job", "backfill", "tick"]
-    assert f"{len(unknown)} fires of tick will run" in other.dkron(*command[1:])
+    assert f"{len(unknown)} fires of tick will run" in dkron(
+        *command[1:], f"--api=http://{HOST}:{other.port}", "--format=pretty"
+    )
 
 
 def test_runs_since_the_backup_keep_their_state_and_nothing_follows_twice(
