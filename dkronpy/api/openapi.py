@@ -37,7 +37,8 @@ def option_schema(executor: PluginDescription) -> dict[str, Any]:
 
 
 def _describe_option(option: PluginOption) -> dict[str, Any]:
-    more = {"enum": [*option.choices], "default": option.default, "description": option.description}
+    # With a `default`, openapi-typescript would require the option.
+    more = {"enum": [*option.choices], "x-default": option.default, "description": option.description}
     return {"type": "string", "x-type": option.type.value, **{key: value for key, value in more.items() if value}}
 
 

@@ -1,6 +1,7 @@
 """Sends the HTTP requests of `Client`, turns error responses into exceptions, and times the polling of a server."""
 
 import json
+import os
 import re
 import selectors
 import socket
@@ -85,6 +86,8 @@ def checked_url(url: str, token: str) -> tuple[SplitResult, str]:
 def headers_for(token: str) -> dict[str, str]:
     """Return the headers that every request has. `Prefer` has Dkron's routes refuse unknown names, too."""
     headers = {"Accept": "application/json", "User-Agent": f"dkron/{__version__}", "Prefer": "handling=strict"}
+    if _TOKEN_PATTERN.fullmatch(trace := os.environ.get("TRACEPARENT", "")):
+        headers["traceparent"] = trace  # A run that this process starts continues its trace.
     return {**headers, "Authorization": f"Bearer {token}"} if token else headers
 
 

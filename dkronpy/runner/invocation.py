@@ -11,7 +11,7 @@ from dkronpy.core.options.shell import ShellConfig
 
 COLLECTOR_CREDENTIALS: Final = ("OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS")
 """The variables with which a server signs in to the collector of its traces."""
-_SETTING_PREFIXES: Final = ("DKRON_", "DKRONPY_", *COLLECTOR_CREDENTIALS)
+_SETTING_PREFIXES: Final = ("DKRON_", "DKRONPY_", "OTEL_SERVICE_NAME", *COLLECTOR_CREDENTIALS)
 _PUBLIC_VARIABLE_PATTERN: Final = re.compile(
     r"PATH|LD_LIBRARY_PATH|LANG|LANGUAGE|LC_\w+|TZ|SHELL|TMPDIR|HOSTNAME|PYTHONUNBUFFERED"
     r"|SSL_CERT_(?:FILE|DIR)|(?:CURL|REQUESTS)_CA_BUNDLE|NODE_EXTRA_CA_CERTS|(?i:(?:https?|ftp|all|no)_proxy)"
@@ -46,5 +46,10 @@ def select_public_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def strip_own_settings(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return the runner's environment without the product's own settings, which may contain secrets."""
-    return {name: value for name, value in environment.items() if not name.startswith(_SETTING_PREFIXES)}
+    """Return the runner's environment without the product's own settings, which may contain secrets, and without the
+    name of its service, under which a job's spans would pass for the server's."""
+    kept = {name: value for name, value in environment.items() if not name.startswith(_SETTING_PREFIXES)}
+    if attributes := kept.get("OTEL_RESOURCE_ATTRIBUTES"):
+        others = (pair for pair in attributes.split(",") if not pair.lstrip().startswith("service."))
+        kept["OTEL_RESOURCE_ATTRIBUTES"] = ",".join(others)
+    return kept

@@ -144,6 +144,7 @@ def _describe_event(event: Act) -> str:
     changes = (
         f"{field}: {format_cell(values['old']) or 'none'} → {format_cell(values['new']) or 'none'}"
         for field, values in event["changes"].items()
+        if event["action"] != "created"
     )
     what = f"{event['by']}: {'' if event['allowed'] else 'was refused: '}{event['action']} {event['kind']}"
     parts = (f"{format_time(event['at'])} {what} {event['name']}".rstrip(), event["detail"], *changes)

@@ -14,7 +14,6 @@ from dkronpy.util.manual import list_pages, read_page
 from dkronpy.util.plain_text import to_single_line
 
 _MAX_HITS: Final = 8
-_COMMENT_PATTERN: Final = re.compile(r"<!--.*?-->\n*", re.DOTALL)
 
 
 def read_manual(
@@ -36,7 +35,7 @@ def read_manual(
 
 def _split_sections(page: str) -> Iterator[tuple[str, str]]:
     """Yield the anchor and the text of each section."""
-    for section in re.split(r"\n(?=#{2,} )", _COMMENT_PATTERN.sub("", read_page(page) or "")):
+    for section in re.split(r"\n(?=#{2,} )", read_page(page) or ""):
         if section:
             title = section.partition("\n")[0].lower()
             yield "-".join(re.sub(r"[^\w\s-]", "", title).split()), section

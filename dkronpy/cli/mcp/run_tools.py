@@ -83,7 +83,7 @@ class RunTools:
         lines = [*format_rows([execution], _list_columns()), *hide_passwords(data.decode(errors="replace"))]
         notes = [f"Bytes {start} to {end} of {max(size, end)}."]
         if start:
-            notes.append(f"Earlier: offset={max(first - MAX_ANSWER_CHARS, 0)}.")
+            notes.append(f"Earlier: offset={max(first - MAX_ANSWER_CHARS, 0)}. search_output finds a line.")
         if data and end < size:
             notes.append(f"Later: offset={end}.")
         if others:

@@ -18,6 +18,8 @@ log = logging.getLogger(__name__)
 MAX_QUEUED_SPANS: Final = 10_000
 """The SDK's default of 2,048 would drop spans when many runs end at once."""
 LOG_INTERVAL_SECONDS: Final = 60.0
+MIN_TIMEOUT_MILLISECONDS: Final = 100
+"""No export is meant to take less, so a smaller number is left to the SDK."""
 
 
 class _SdkLog(logging.Handler):
@@ -50,11 +52,17 @@ def _build_exporter(endpoint: str) -> SpanExporter:
     if protocol == "grpc" or (endpoint and "://" not in endpoint):  # Dkron takes HOST:PORT, and only speaks gRPC.
         from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter as GrpcExporter
 
-        return GrpcExporter(endpoint or None)
+        return GrpcExporter(endpoint or None, timeout=_read_timeout_seconds())
     if protocol and protocol != "http/protobuf":
         raise ValueError(f'OTEL_EXPORTER_OTLP_PROTOCOL is "{protocol}", but it must be http/protobuf or grpc')
     from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter as HttpExporter
 
     if endpoint and not urlsplit(endpoint).path.endswith("/v1/traces"):
         endpoint = f"{endpoint.rstrip('/')}/v1/traces"
-    return HttpExporter(endpoint or None)
+    return HttpExporter(endpoint or None, timeout=_read_timeout_seconds())
+
+
+def _read_timeout_seconds() -> float | None:
+    """The standard's timeout is in milliseconds, but Python's SDK reads seconds. Both are in use."""
+    given = os.environ.get("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT") or os.environ.get("OTEL_EXPORTER_OTLP_TIMEOUT", "")
+    return int(given) / 1000 if given.isdecimal() and int(given) >= MIN_TIMEOUT_MILLISECONDS else None

@@ -49,6 +49,12 @@ class IdentityProvider:
         """The parameters of each sign-in."""
         self.refresh_tokens: set[str] = set()
         """Those that are valid. Each works once."""
+        self.authorize_path = "authorize"
+        """Keycloak's is `protocol/openid-connect/auth`."""
+        self.revokes_all = False
+        """Whether revoking a refresh token ends the others, too."""
+        self.loses_answers = False
+        """Whether a proxy in front of it times out after it has issued tokens."""
         self._codes: dict[str, dict[str, str]] = {}
 
     def settings(self, **more: Any) -> dict[str, Any]:
@@ -74,12 +80,15 @@ class IdentityProvider:
         app.router.add_get("/.well-known/openid-configuration", self._describe)
         app.router.add_get("/keys", self._keys)
         app.router.add_get("/authorize", self._authorize)
+        app.router.add_get("/protocol/openid-connect/auth", self._authorize)
+        app.router.add_post("/revoke", self._revoke)
         app.router.add_post("/token", self._token)
         app.router.add_get("/userinfo", self._userinfo)
         return app
 
     async def _describe(self, _: web.Request) -> web.Response:
-        paths = {"authorization_endpoint": "authorize", "token_endpoint": "token", "jwks_uri": "keys",
+        paths = {"authorization_endpoint": self.authorize_path, "token_endpoint": "token", "jwks_uri": "keys",
+                 "revocation_endpoint": "revoke",
                  "userinfo_endpoint": "userinfo", "end_session_endpoint": "logout"}  # fmt: skip
         urls = {name: f"{self.url}/{path}" for name, path in paths.items()}
         return web.json_response({"issuer": self.url, "scopes_supported": self.scopes, **urls})
@@ -120,10 +129,18 @@ class IdentityProvider:
         return self._tokens(more, sid="session1", nonce=begun["nonce"])
 
     def _tokens(self, more: dict[str, Any] | None = None, **claims: Any) -> web.Response:
-        self.refresh_tokens.add(refresh := f"refresh-{secrets.token_hex(8)}")
+        refresh = f"refresh-{secrets.token_hex(8)}"
+        if "refresh_token" not in (more or {}):
+            self.refresh_tokens.add(refresh)
         id_token = self.signed(**{"sub": "1", **claims, **self.claims})
         tokens = {"access_token": "access", "token_type": "Bearer", "id_token": id_token, "refresh_token": refresh}
-        return web.json_response(tokens | (more or {}))
+        return web.Response(status=504) if self.loses_answers else web.json_response(tokens | (more or {}))
+
+    async def _revoke(self, request: web.Request) -> web.Response:
+        assert request.headers["Authorization"].startswith("Basic ")
+        if (token := str((await request.post())["token"])) in self.refresh_tokens:
+            self.refresh_tokens -= {*self.refresh_tokens} if self.revokes_all else {token}
+        return web.Response()
 
     async def _userinfo(self, request: web.Request) -> web.Response:
         assert request.headers["Authorization"] == "Bearer access"

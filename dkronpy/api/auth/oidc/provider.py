@@ -1,6 +1,7 @@
 """An OpenID Connect client, with which the sign-in routes and the leader talk to the identity provider."""
 
 import asyncio
+import logging
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -26,6 +27,8 @@ from dkronpy.util.net.proxies import explain_proxy_error, proxy_middleware
 from dkronpy.util.net.requests import MAX_HEADER_BYTES
 from dkronpy.util.tls.outgoing import default_context
 
+log = logging.getLogger(__name__)
+
 # ---- Requests to the identity provider.
 
 REQUEST_TIMEOUT_SECONDS: Final = 10.0
@@ -39,6 +42,10 @@ class ProviderError(Exception):
 
 class ProviderDownError(ProviderError):
     """The provider does not answer as it should. Trying again may help."""
+
+
+class AnswerLostError(ProviderDownError):
+    """The provider may have carried out the request, but its answer has not arrived."""
 
 
 class GrantRefusedError(ProviderError):
@@ -62,7 +69,8 @@ class _OAuthErrorBody(msgspec.Struct):
 async def fetch_json[Response](
     url: str, schema: type[Response], ca_file: Path | None, headers: Mapping[str, str] | None = None, form: str = ""
 ) -> Response:
-    """Send a GET, or with a `form` a POST, and return the decoded response. Raises ProviderError."""
+    """Send a GET, or with a `form` a POST, and return the decoded response, which may be empty if the `schema` allows
+    None. Raises ProviderError."""
     where = f"the identity provider at {urlsplit(url).netloc}"
     try:
         tls = await asyncio.to_thread(default_context, ca_file)
@@ -86,16 +94,17 @@ async def fetch_json[Response](
             while len(body) < _MAX_BODY_BYTES and (extra := await response.content.read(_MAX_BODY_BYTES - len(body))):
                 body += extra
     except TimeoutError:
-        raise ProviderDownError(f"{where} does not answer: try again later") from None
+        raise AnswerLostError(f"{where} does not answer: try again later") from None
     except aiohttp.ClientConnectorCertificateError:
         raise ProviderDownError(f"{where} has a certificate that is not valid here: set oidc-ca-file") from None
     except (aiohttp.ClientError, OSError) as error:
         reason = explain_proxy_error(error) or getattr(error, "strerror", None) or type(error).__name__
-        raise ProviderDownError(f"{where} can't be reached ({reason}): try again later") from None
+        failure = ProviderDownError if isinstance(error, aiohttp.ClientConnectorError) else AnswerLostError
+        raise failure(f"{where} can't be reached ({reason}): try again later") from None
     if response.status != 200:
         raise _parse_error(where, response.status, body)
     try:
-        return msgspec.json.decode(body, type=schema)
+        return msgspec.json.decode(body or b"null", type=schema)
     except msgspec.DecodeError as error:
         raise ProviderError(f"{where} gave an answer at {urlsplit(url).path} that can't be used: {error}") from None
 
@@ -106,6 +115,8 @@ def _parse_error(where: str, status: int, body: bytes) -> ProviderError:
         refusal = msgspec.json.decode(body, type=_OAuthErrorBody)
     except msgspec.DecodeError:
         refusal = _OAuthErrorBody()
+    if status in (502, 504):  # from a proxy in front of the provider
+        return AnswerLostError(f"{summary}: try again later")
     if status >= 500:
         failure = GrantUnconfirmedError if refusal.error == "invalid_request" else ProviderDownError
         return failure(f"{summary}: try again later")
@@ -139,8 +150,18 @@ class OidcMetadata(msgspec.Struct, frozen=True):
     jwks_uri: str
     userinfo_endpoint: str | None = None
     end_session_endpoint: str | None = None
+    revocation_endpoint: str | None = None
     token_endpoint_auth_methods_supported: tuple[str, ...] | None = None
     scopes_supported: tuple[str, ...] | None = None
+
+    @property
+    def is_keycloak(self) -> bool:
+        return self.authorization_endpoint.endswith("/protocol/openid-connect/auth")
+
+    @property
+    def has_offline_scope(self) -> bool:
+        """Google has none."""
+        return not self.scopes_supported or OFFLINE_SCOPE in self.scopes_supported
 
 
 class SignInAttempt(msgspec.Struct, frozen=True):
@@ -153,6 +174,8 @@ class SignInAttempt(msgspec.Struct, frozen=True):
     """The view of the dashboard to which the browser returns."""
     asks_consent: bool = False
     """Whether the provider must show its consent page."""
+    is_signed_in: bool = False
+    """Whether an earlier attempt has signed the user in, and this one is only for a refresh token."""
 
 
 class OidcTokens(msgspec.Struct, frozen=True):
@@ -191,15 +214,20 @@ class OidcClient:
         self._keys: KeySet | None = None
         self._keys_fetched_at = -MIN_KEY_FETCH_INTERVAL_SECONDS
 
+    async def defers_offline(self, attempt: SignInAttempt) -> bool:
+        """Whether offline access must wait for a second attempt. Keycloak deletes a single sign-on session that begins
+        with it. Other providers are asked at once: those without sessions would ask for the password twice."""
+        return self.wants_offline and not attempt.is_signed_in and (await self._get_metadata()).is_keycloak
+
     async def sign_in_url(self, attempt: SignInAttempt, return_url: str) -> str:
         """Return the URL of the provider's sign-in page. Raises ProviderError."""
         provider = await self._get_metadata()
         scopes = self.settings.oidc_scopes
         parameters = {"nonce": attempt.nonce, "prompt": "consent" if attempt.asks_consent else None}
-        if self.wants_offline and OFFLINE_SCOPE not in (provider.scopes_supported or scopes):
-            # Google refuses the scope, and has this parameter instead. Other providers ignore it.
+        if await self.defers_offline(attempt) or not provider.has_offline_scope:
             scopes = [scope for scope in scopes if scope != OFFLINE_SCOPE]
-            parameters["access_type"] = "offline"
+        if self.wants_offline and not provider.has_offline_scope:
+            parameters["access_type"] = "offline"  # Google has this instead. Other providers ignore it.
         scope = " ".join(scopes)
         client = OAuth2Client(None, self._client_id, scope=scope, redirect_uri=return_url, code_challenge_method="S256")
         await asyncio.to_thread(self._read_secret)  # An unreadable secret is reported before the user signs in.
@@ -212,7 +240,7 @@ class OidcClient:
         """Exchange an authorization code for the verified claims about the user. Raises ProviderError."""
         provider = await self._get_metadata()
         form = prepare_token_request("authorization_code", "", return_url, code=code, code_verifier=attempt.verifier)
-        tokens = await self._request_tokens(provider, form)
+        tokens = await self._post(provider.token_endpoint, OidcTokens, form)
         if not tokens.id_token:
             raise ProviderError("the identity provider's answer has no id_token: add openid to oidc-scopes")
         token = await self._verify_token(tokens.id_token)
@@ -231,13 +259,35 @@ class OidcClient:
         extra = None if is_complete else await self._fetch_userinfo(tokens)
         if extra is not None and extra.get("sub") != claims["sub"]:
             raise ProviderError("the identity provider returned two different users: sign in again")
-        refresh_token = tokens.refresh_token if self.wants_offline else None
+        refresh_token = tokens.refresh_token if self.wants_offline and not await self.defers_offline(attempt) else None
         return OidcIdentity({**(extra or {}), **claims}, tokens.id_token, refresh_token or "")
 
     async def refresh(self, refresh_token: str) -> OidcTokens:
         """Use a refresh token. Raises GrantRefusedError if the user no longer exists, and ProviderError."""
         form = urlencode({"grant_type": "refresh_token", "refresh_token": refresh_token})
-        return await self._request_tokens(await self._get_metadata(), form)
+        return await self._post((await self._get_metadata()).token_endpoint, OidcTokens, form)
+
+    async def revoke(self, refresh_token: str) -> bool:
+        """Give back a refresh token that is no longer needed (RFC 7009), and return whether that has worked."""
+        try:
+            if not (refresh_token and (url := (await self._get_metadata()).revocation_endpoint)):
+                return False
+            await self._post(url, object, urlencode({"token": refresh_token, "token_type_hint": "refresh_token"}))
+        except ProviderError as error:
+            log.warning("a refresh token that is no longer used could not be revoked: %s", error)
+            return False
+        return True
+
+    async def replace_token(self, old: str, new: str) -> str:
+        """Revoke a user's former refresh token. Return the one to keep; an empty text if the provider has revoked the
+        new one with it, as the standard allows. Google always does, and Keycloak within one session."""
+        provider = await self._get_metadata()
+        if old == new or provider.is_keycloak or not provider.has_offline_scope or not await self.revoke(old):
+            return new
+        try:
+            return (await self.refresh(new)).refresh_token or new
+        except GrantRefusedError:
+            return ""
 
     async def fetch_groups(self, grant: OidcTokens, user_key: str) -> tuple[str, ...] | None:
         """Return the user's groups, or None if the provider gives no claims. Raises ProviderError."""
@@ -286,17 +336,17 @@ class OidcClient:
             raise ProviderError("the logout token must say who has signed out, by sub or sid")
         return subject, session
 
-    async def _request_tokens(self, provider: OidcMetadata, form: str) -> OidcTokens:
-        """Call the token endpoint. RFC 6749 (2.3.1) percent-encodes the client's id and secret in the header. Some
+    async def _post[Response](self, url: str, schema: type[Response], form: str) -> Response:
+        """Send a form as this client. RFC 6749 (2.3.1) percent-encodes the client's id and secret in the header. Some
         providers don't decode them, so after a refusal they are sent unencoded."""
 
-        async def post(form: str, **headers: str) -> OidcTokens:
+        async def post(form: str, **headers: str) -> Response:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
-            return await fetch_json(provider.token_endpoint, OidcTokens, self._ca_file, headers=headers, form=form)
+            return await fetch_json(url, schema, self._ca_file, headers=headers, form=form)
 
         client = self._client_id
         secret = await asyncio.to_thread(self._read_secret)
-        offered = provider.token_endpoint_auth_methods_supported or ("client_secret_basic",)
+        offered = (await self._get_metadata()).token_endpoint_auth_methods_supported or ("client_secret_basic",)
         if not secret or "client_secret_basic" not in offered:
             login = {"client_id": client} | ({"client_secret": secret} if secret else {})
             return await post(f"{form}&{urlencode(login)}")

@@ -124,10 +124,12 @@ class SignInRoutes(ContextResource, tag="access"):
         302: To the provider."""
         return await self._redirect_to_provider(request, page[:MAX_PAGE_CHARS] if page.startswith("#") else "")
 
-    async def _redirect_to_provider(self, request: Request, page: str, *, asks_consent: bool = False) -> Response:
+    async def _redirect_to_provider(
+        self, request: Request, page: str, *, is_signed_in: bool = False, asks_consent: bool = False
+    ) -> Response:
         settings = self._settings()
         state, nonce, verifier = (secrets.token_urlsafe(32) for _ in range(3))
-        attempt = SignInAttempt(state, nonce, verifier, page, asks_consent)
+        attempt = SignInAttempt(state, nonce, verifier, page, asks_consent, is_signed_in)
         base = users.base_url(request, settings)
         try:
             url = await self._get_provider(settings).sign_in_url(attempt, base + CALLBACK_PATH)
@@ -142,7 +144,7 @@ class SignInRoutes(ContextResource, tag="access"):
     async def finish_sign_in(self, request: Request, code: QueryText, state: QueryText) -> _Redirect:
         """Start a session for a browser that returns from the identity provider. Needs no token.
 
-        302: To the dashboard, or back to the provider to ask for consent."""
+        302: To the dashboard, or back to the provider to ask for a refresh token."""
         settings = self._settings()
         base = users.base_url(request, settings)
         try:
@@ -153,16 +155,21 @@ class SignInRoutes(ContextResource, tag="access"):
             provider = self._get_provider(settings)
             identity = await provider.exchange_code(code, attempt, base + CALLBACK_PATH)
             session = self._create_session(settings, identity, client_address(request, settings))
+            is_deferred = await provider.defers_offline(attempt)
+            stored_token = self._catalog.users.find_refresh_token(session.user_key)
+            token = identity.refresh_token and await provider.replace_token(stored_token, identity.refresh_token)
         except ProviderError as error:
             return _error_page(error)
-        if provider.wants_offline and not identity.refresh_token:
+        if is_deferred and not stored_token:
+            return await self._redirect_to_provider(request, attempt.page, is_signed_in=True)
+        if provider.wants_offline and not (token or is_deferred):
             # Many providers only issue a refresh token after their consent page. The first attempt doesn't ask for
             # that page, because Entra ID then turns away everybody who may not consent, even if an administrator has.
             if not attempt.asks_consent:
-                return await self._redirect_to_provider(request, attempt.page, asks_consent=True)
+                return await self._redirect_to_provider(request, attempt.page, is_signed_in=True, asks_consent=True)
             fix = "allow refresh tokens for this client, or remove offline_access from oidc-scopes"
             log.warning("%s has no refresh token, so disabling this user ends no session: %s", session.name, fix)
-        await self._catalog.users.record_sign_in(session, identity.refresh_token)
+        await self._catalog.users.record_sign_in(session, None if is_deferred else token)
         access = self._access_of(users.SignedInUser(session.name, session.groups))
         cookie = await self._catalog.sessions.begin(session, [role.name for role in access.roles])
         page = quote(attempt.page, safe=_SAFE_PAGE_CHARS)

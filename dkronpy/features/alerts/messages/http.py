@@ -58,7 +58,7 @@ _JSON_HEADERS: Final = {"Content-Type": "application/json"}
 _RESPONSE_PREVIEW_BYTES: Final = 2000
 _MAX_RESPONSE_BYTES: Final = 1 << 20
 MAX_RETRY_AFTER_SECONDS: Final = 3600.0
-_INVALID_REQUEST_STATUSES: Final = (400, 413, 422)
+INVALID_REQUEST_STATUSES: Final = (400, 413, 422)
 
 
 class ReceiverUnreachableError(DeliveryError):
@@ -134,7 +134,7 @@ async def send_request(
     if not 200 <= response.status < 300:
         why = quote_response(content[:_RESPONSE_PREVIEW_BYTES].decode(errors="replace"), secrets)
         seconds = parse_retry_after(response.headers.get("Retry-After", ""), datetime.now(UTC))
-        is_invalid = response.status in _INVALID_REQUEST_STATUSES and seconds is None
+        is_invalid = response.status in INVALID_REQUEST_STATUSES and seconds is None
         text = f"{receiver} answered {response.status}{_status_advice(response.status)}{why}"
         raise (InvalidRequestError if is_invalid else ReceiverStatusError)(text, seconds)
     return content

@@ -14,9 +14,10 @@ from typing import TYPE_CHECKING, Final
 from dkronpy.cluster.config import Settings
 from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.alerts.messages.facts import common_topic
-from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError
+from dkronpy.features.alerts.messages.http import DeliveryError
 from dkronpy.features.alerts.messages.message import AlertMessage, as_html, as_text
 from dkronpy.features.alerts.messages.oauth import OAuthClient
+from dkronpy.features.alerts.messages.partial_deliveries import PartialDeliveries
 from dkronpy.features.alerts.messages.smtp import MailServer, deliver_mail
 from dkronpy.features.alerts.model.channel import MAIL_ADDRESS_PATTERN, Encryption, Mail
 from dkronpy.features.alerts.model.notification import Notification
@@ -28,37 +29,22 @@ if TYPE_CHECKING:
 
 _MESSAGE_ID_PATTERN: Final = re.compile(r"[A-Za-z0-9._-]{1,100}")
 _DEFAULT_PORTS: Final = {Encryption.TLS: 465, Encryption.STARTTLS: 587}
-_MAX_REMEMBERED_MAILS: Final = 1000
 
 
 class Mailer:
     """Sends mails. Use the same object for all attempts of a mail, because it remembers who has received the mail."""
 
     def __init__(self) -> None:
-        self._final_results: dict[str, dict[str, DeliveryError | None]] = {}
-        """The results of partly delivered mails, by mail id and address: None if delivered, or a permanent error."""
+        self._deliveries = PartialDeliveries()
 
     async def send(
         self, id: str, mail: EmailMessage, server: MailServer, receivers: Sequence[str], settings: Settings
     ) -> None:
         """Send a mail to the receivers that have neither received nor permanently rejected it. Raises DeliveryError if
         a receiver still lacks the mail, or PermanentDeliveryError if no retry can change that."""
-        results = self._final_results.get(id, {})
-        if remaining := [receiver for receiver in receivers if receiver not in results]:
-            refusals = await deliver_mail(server, mail, remaining, settings.mail_helo)
-            results = results | dict.fromkeys(remaining) | refusals
-        self._final_results.pop(id, None)
-        errors = [error for receiver in receivers if (error := results[receiver]) is not None]
-        if not errors:
-            return
-        while len(self._final_results) >= _MAX_REMEMBERED_MAILS:
-            del self._final_results[next(iter(self._final_results))]
-        self._final_results[id] = {
-            to: error for to, error in results.items() if error is None or isinstance(error, PermanentDeliveryError)
-        }
-        # A temporary error takes precedence, so that the caller tries again.
-        first = min(errors, key=lambda error: isinstance(error, PermanentDeliveryError))
-        raise type(first)(f"{first} (and {len(errors) - 1} more)" if len(errors) > 1 else str(first))
+        remaining = self._deliveries.list_remaining(id, receivers)
+        refusals = await deliver_mail(server, mail, remaining, settings.mail_helo) if remaining else {}
+        self._deliveries.conclude(id, receivers, dict.fromkeys(remaining) | refusals)
 
 
 def choose_mail_server(mail: Mail | None, settings: Settings) -> MailServer:

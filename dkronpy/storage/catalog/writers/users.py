@@ -49,21 +49,36 @@ class UserWriter(EncryptedRecords[UserRecord]):
         """Delete a user's record, which disables the user's links for good."""
         await self._update(self._kind, user.key, lambda _: None)
 
-    async def delete_unused(self, keys: Container[str]) -> None:
-        """Delete the records that don't have one of these keys, unless they are recent."""
+    async def delete_unused(self, keys: Container[str]) -> list[UserRecord]:
+        """Delete and return the records that don't have one of these keys, unless they are recent."""
         before = self._now() - RECENT_VISIT_NS
+
+        def keep_recent(old: UserRecord | None) -> UserRecord | None:
+            return old if old and old.confirmed >= before else None
+
+        deleted: list[UserRecord] = []
         for key, user in [*self._mirror.users.items()]:
             if key not in keys and user.value.confirmed < before:
                 # The condition is checked again, because the user may have signed in meanwhile.
-                await self._update(self._kind, key, lambda old: old if old and old.confirmed >= before else None)
+                last, kept = await self._update(self._kind, key, keep_recent)
+                if last is not None and kept is None:
+                    deleted.append(last)
+        return deleted
 
     # ---- Users of the identity provider.
 
-    async def record_sign_in(self, session: WebSession, refresh_token: str) -> None:
-        """Store what the identity provider said about the user when a session began. The refresh token may be empty."""
-        key = session.user_key
-        encrypted = self._encrypt_token(key, session.name, refresh_token)
-        await self._update(self._kind, key, lambda old: replace(_from_session(session, old), sealed=encrypted))
+    async def record_sign_in(self, session: WebSession, refresh_token: str | None) -> None:
+        """Store what the identity provider said about the user when a session began. The refresh token may be empty.
+        None keeps the stored one."""
+        encrypted = self._encrypt_token(session.user_key, session.name, refresh_token or "")
+
+        def change(old: UserRecord | None) -> UserRecord:
+            if refresh_token is None and old is not None and old.sealed:
+                # `confirmed` stays, or `amend` would drop the result of a refresh that is under way.
+                return replace(old, name=session.name, groups=session.groups)
+            return replace(_from_session(session, old), sealed=encrypted)
+
+        await self._update(self._kind, session.user_key, change)
 
     async def ensure_for_session(self, session: WebSession) -> UserRecord:
         """Return the record of a session's user. Create it if the session comes from a release without such records."""
@@ -77,10 +92,15 @@ class UserWriter(EncryptedRecords[UserRecord]):
         except NoKeyError:
             return ""
 
+    def find_refresh_token(self, key: str) -> str:
+        return self.refresh_token(user) if (user := self._get(key)) is not None else ""
+
     async def confirm(self, user: UserRecord, refresh_token: str) -> UserRecord | None:
         """Store that the identity provider still knows a user, and the next refresh token. See `amend`."""
         encrypted = self._encrypt_token(user.key, user.name, refresh_token)
-        return await self.amend(user, lambda old: replace(old, confirmed=self._now(), sealed=encrypted, refused=False))
+        return await self.amend(
+            user, lambda old: replace(old, confirmed=self._now(), sealed=encrypted, refused=False, unanswered=False)
+        )
 
     async def amend(self, user: UserRecord, change: Callable[[UserRecord], UserRecord]) -> UserRecord | None:
         """Change a user's record and return it. Return None if it was deleted or the user has signed in meanwhile."""

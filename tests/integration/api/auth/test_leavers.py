@@ -323,6 +323,47 @@ async def test_each_provider_ends_the_session_of_a_disabled_user(
     assert not await has_session(cluster.api)
 
 
+async def test_keycloak_is_asked_for_offline_access_second_and_once(cluster, provider) -> None:
+    provider.authorize_path = "protocol/openid-connect/auth"
+    for _ in range(2):
+        assert (await sign_in(cluster.api, "#/jobs")).headers["Location"] == "../../ui/#/jobs"
+        await cluster.node.app[MAINTENANCE_KEY].ask_provider()
+        assert await has_session(cluster.api)
+    assert ["offline_access" in each["scope"] for each in provider.attempts] == [False, True, False]
+    provider.refresh_tokens.clear()
+    await cluster.node.app[MAINTENANCE_KEY].ask_provider()
+    assert not await has_session(cluster.api)
+
+
+@pytest.mark.parametrize("revokes_all", [False, True])
+async def test_refresh_tokens_that_are_no_longer_used_are_revoked(cluster, provider, revokes_all: bool) -> None:
+    provider.revokes_all = revokes_all
+    for _ in range(2):
+        await sign_in(cluster.api)
+        await cluster.node.app[MAINTENANCE_KEY].ask_provider()
+        assert (len(provider.refresh_tokens), await has_session(cluster.api)) == (1, True)
+    pass_days(cluster.node, 1)
+    await cluster.node.app[MAINTENANCE_KEY].update_owners()
+    assert not provider.refresh_tokens
+
+
+@pytest.mark.parametrize("is_disabled", [False, True])
+async def test_a_lost_answer_ends_no_link(cluster, provider, is_disabled: bool) -> None:
+    await sign_in(cluster.api)
+    made = await link(cluster.api)
+    (first,) = provider.refresh_tokens
+    provider.loses_answers = True
+    await cluster.node.app[MAINTENANCE_KEY].ask_provider()
+    provider.loses_answers = False
+    if is_disabled:  # The provider had kept the token, so a refusal after the next answer counts.
+        provider.refresh_tokens.add(first)
+        await cluster.node.app[MAINTENANCE_KEY].ask_provider()
+        provider.refresh_tokens.clear()
+    await cluster.node.app[MAINTENANCE_KEY].ask_provider()
+    assert not await has_session(cluster.api)
+    assert (await fault(cluster, made) is not None) is is_disabled
+
+
 async def test_a_user_whom_dex_cannot_find_is_out_after_a_while(cluster: SignedIn, provider: IdentityProvider) -> None:
     await sign_in(cluster.api)
     provider.refusal = 500, "invalid_request"

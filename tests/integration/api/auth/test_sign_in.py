@@ -51,7 +51,7 @@ async def sign_in(api: TestClient, page: str = "") -> ClientResponse:
     """Go through the provider, and return the server's answer when the browser comes back."""
     answer = await api.get("/v1/sign-in/start", params={"page": page}, allow_redirects=False)
     assert answer.status == 302, await answer.text()
-    while "/authorize?" in answer.headers.get("Location", ""):
+    while "/auth" in answer.headers.get("Location", ""):
         at_provider = await api.session.get(answer.headers["Location"], allow_redirects=False)
         query = at_provider.headers["Location"].partition("?")[2]
         answer = await api.get(f"/v1/sign-in/callback?{query}", headers=COMES_BACK, allow_redirects=False)

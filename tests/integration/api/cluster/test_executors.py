@@ -75,7 +75,7 @@ async def test_the_served_document_has_the_options_of_packages(api: TestClient) 
         "required": ["host"],
         "properties": {
             "host": {"type": "string", "x-type": "text", "description": "Whom to ask."},
-            "wait": {"type": "string", "x-type": "duration", "default": "10s"},
+            "wait": {"type": "string", "x-type": "duration", "x-default": "10s"},
         },
     }
 

@@ -4,8 +4,9 @@ import re
 import sys
 
 import pytest
+from aiohttp import web
 
-from dkronpy.features.alerts.messages.http import DeliveryError
+from dkronpy.features.alerts.messages.http import DeliveryError, PermanentDeliveryError
 from tests.support.features.notifying import World, failed, notification
 from tests.support.outside.receiver import Receiver, receiver
 
@@ -45,6 +46,32 @@ async def test_a_service_that_fails() -> None:
         assert re.search(r"json:// .*Failed to send", await why(here))
         here.channel("ops", apprise="nothing://3ccdd113474722377935511fc85d3dd4")
         assert re.search(r"nothing:// .*URL", await why(here))
+
+
+@pytest.mark.parametrize(("status", "is_final"), [(400, True), (403, False), (503, False)])
+async def test_a_retry_only_goes_to_the_service_that_lacks_the_message(status: int, is_final: bool) -> None:
+    with receiver() as server:
+        here = await world(server, "json")
+        host = server.url.removeprefix("http://")
+        here.channel("ops", apprise=f"json://{host}/refuses, json://{host}/works")
+        server.reply = lambda request: web.Response(status=200 if request.path == "/works" else status)
+        for _ in range(2):
+            assert (await here.messenger.try_send("id", notification(failed("backup")))).rejected is is_final
+        here.channel("ops", apprise=f"json://{host}/works")
+        assert not (await here.messenger.try_send("id", notification(failed("backup")))).error
+        paths = [request.path for request in server.requests]
+        assert (paths.count("/works"), paths.count("/refuses")) == (1, 1 if is_final else 2)
+
+
+async def test_a_chat_that_has_blocked_the_bot_causes_no_repetition(monkeypatch: pytest.MonkeyPatch) -> None:
+    with receiver() as server:
+        monkeypatch.setattr("apprise.plugins.telegram.NotifyTelegram.notify_url", f"{server.url}/")
+        here = await world(server, "json")
+        here.channel("ops", apprise="tgram://123456789:3ccdd113474722377935511fc85d3dd4/111/222")
+        server.reply = lambda request: web.json_response({}, status=403 if request.json["chat_id"] == 111 else 200)
+        with pytest.raises(PermanentDeliveryError):
+            await here.messenger.send("id", notification(failed("backup")))
+        assert len(server.requests) == 2
 
 
 async def test_without_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:

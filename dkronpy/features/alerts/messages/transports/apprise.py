@@ -6,14 +6,21 @@ Apprise only parses the URL, and our own clients make the requests."""
 import asyncio
 import json
 import logging
-from collections.abc import Callable
+import re
+from collections.abc import Awaitable
 from functools import partial
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
 from dkronpy.cluster.config import Settings
-from dkronpy.features.alerts.messages.http import DeliveryError, quote_response
+from dkronpy.features.alerts.messages.http import (
+    INVALID_REQUEST_STATUSES,
+    DeliveryError,
+    PermanentDeliveryError,
+    quote_response,
+)
 from dkronpy.features.alerts.messages.message import AlertMessage, MessageLink, Tone, body_text, defuse_markup
+from dkronpy.features.alerts.messages.partial_deliveries import PartialDeliveries
 from dkronpy.features.alerts.messages.shortening import shorten_to_fit, truncate
 from dkronpy.features.alerts.messages.transports import OutgoingMessage, ntfy
 from dkronpy.features.alerts.messages.transports.incidents import IncidentApi, IncidentTransport
@@ -30,20 +37,31 @@ _THREADS: Final = DaemonThreadPool("Apprise", 200)
 
 
 class AppriseTransport(IncidentTransport, kind="apprise"):
+    def __init__(self) -> None:
+        super().__init__()
+        self._deliveries = PartialDeliveries()
+
     async def deliver(self, channel: Channel, outgoing: OutgoingMessage, settings: Settings) -> None:
-        # The channel's URL may list several services. A failure of one must not keep the message from the others.
-        url = channel.apprise
-        errors = list[DeliveryError]()
-        for index, service in enumerate(await _in_thread(url, lambda: _parse_services(url))):
-            try:
-                if build_api := _INCIDENT_API_BUILDERS.get(type(service).__name__):
-                    await self.send_events(build_api(service), outgoing._replace(id=f"{outgoing.id}-{index}"))
-                else:
-                    await _in_thread(url, partial(_send, url, service, outgoing.message))
-            except DeliveryError as error:
-                errors.append(error)
-        if errors:
-            raise errors[0]
+        # The channel's URL may list several services. One that fails or hangs must not affect the others.
+        parsed = await _within_limit(channel.apprise, _THREADS.run(partial(_parse_services, channel.apprise)))
+        services = {service.url(): (index, service) for index, service in enumerate(parsed)}
+        remaining = self._deliveries.list_remaining(outgoing.id, [*services])
+        errors = await asyncio.gather(*(self._try_service(channel, *services[url], outgoing) for url in remaining))
+        self._deliveries.conclude(outgoing.id, [*services], dict(zip(remaining, errors, strict=True)))
+
+    async def _try_service(
+        self, channel: Channel, index: int, service: Any, outgoing: OutgoingMessage
+    ) -> DeliveryError | None:
+        url = service.url()
+        try:
+            if build_api := _INCIDENT_API_BUILDERS.get(type(service).__name__):
+                events = outgoing._replace(id=f"{outgoing.id}-{index}")
+                await _within_limit(url, self.send_events(build_api(service), events))
+            else:
+                await _within_limit(url, _THREADS.run(partial(_send, channel.apprise, service, outgoing.message)))
+        except DeliveryError as error:
+            return error
+        return None
 
     @staticmethod
     def find_setup_problem(channel: Channel, settings: Settings) -> str:
@@ -55,11 +73,11 @@ class AppriseTransport(IncidentTransport, kind="apprise"):
 # ---- Calls Apprise, which blocks.
 
 
-async def _in_thread[Result](url: str, work: Callable[[], Result]) -> Result:
-    """Run a blocking call in a thread, and return its result. Raises DeliveryError if it takes too long."""
+async def _within_limit[Result](url: str, work: Awaitable[Result]) -> Result:
+    """Raises DeliveryError if the work takes too long."""
     try:
         async with asyncio.timeout(DELIVERY_TIMEOUT_SECONDS):
-            return await _THREADS.run(work)
+            return await work
     except TimeoutError:
         limit = f"{DELIVERY_TIMEOUT_SECONDS:.0f} seconds"
         raise DeliveryError(f"{_service_label(url)} did not take the message within {limit}") from None
@@ -107,8 +125,18 @@ def _send(url: str, service: Any, message: AlertMessage) -> None:
         notify_type=apprise.NotifyType.SUCCESS if good else apprise.NotifyType.FAILURE,
     )
     if not result:
-        why = quote_response("; ".join(entry.message for entry in result.logs()), [url.partition("://")[2]])
-        raise DeliveryError(f"{_service_label(url)} did not take the message{why}")
+        problems = [entry.message for entry in result.logs()]
+        why = quote_response("; ".join(problems), [url.partition("://")[2]])
+        kind = PermanentDeliveryError if _is_final(problems, targets=len(service)) else DeliveryError
+        raise kind(f"{_service_label(service.url())} did not take the message{why}")
+
+
+def _is_final(problems: list[str], targets: int) -> bool:
+    """Return whether a retry would do no good. Apprise only has a response's status in its log, as `error=400`."""
+    statuses = [int(match[1]) if (match := re.search(r"error=(\d{3})\b", text)) else 0 for text in problems]
+    # If only some targets of one URL refuse, such as a chat that has blocked the bot, the others would get it again.
+    final = (*INVALID_REQUEST_STATUSES, 403, 404, 410) if len(statuses) < targets else INVALID_REQUEST_STATUSES
+    return bool(statuses) and all(status in final for status in statuses)
 
 
 # ---- Keeps to the lengths that Apprise knows for each service.
