@@ -62,6 +62,33 @@ async def test_only_the_same_server_gets_the_secrets(agent: Agent):
     assert not last.headers.keys() & {"authorization", "x-shop", "webhook-signature", "webhook-timestamp"}
 
 
+async def test_a_redirects_cookie_lasts_for_that_call(agent: Agent):
+    answers = {"/a": (302, {"Location": "/b", "Set-Cookie": "session=n/e=w; Path=/"}), "/b": (200, {})}
+    with threaded_server(lambda seen: answers[seen.target]) as site:
+        await run(agent, f"{site.url}/a", "GET", headers=json.dumps(["Cookie: session=old; own=1"]))
+        await run(agent, f"{site.url}/b", "GET")
+    assert [seen.headers.get("cookie") for seen in site.calls] == ["session=old; own=1", "own=1; session=n/e=w", None]
+
+
+@pytest.mark.parametrize(
+    ("path", "content_type", "config", "fails"),
+    [
+        ("/", "text/html; charset=utf-8", {}, True),
+        ("/users/sign_in", "text/plain", {}, True),
+        ("/report.csv", "text/csv", {}, False),
+        ("/login", "text/html", {"expectBody": ".*"}, False),
+        ("/login", "text/html", {"headers": "[]"}, False),
+    ],
+)
+async def test_a_login_page_is_no_success(agent: Agent, path: str, content_type: str, config: dict, fails: bool):
+    with (
+        threaded_server(lambda _: (200, {"Content-Type": content_type})) as other,
+        threaded_server(lambda _: (302, {"Location": other.url + path})) as site,
+    ):
+        ended = await run(agent, site.url, "GET", **{"headers": json.dumps(["X-Key: {{secret: key}}"]), **config})
+    assert "login page, since it did not get X-Key" in ended.error if fails else not ended.error
+
+
 async def test_a_body_with_a_secret_goes_to_no_other_server(agent: Agent):
     with threaded_server() as other, threaded_server(lambda _: (308, {"Location": other.url})) as site:
         assert "the body has a secret" in (await run(agent, site.url, body="{{secret: key}}")).error
