@@ -5142,7 +5142,7 @@ paths:
         in: query
         schema: {type: string}
       responses:
-        '302': {description: 'To the dashboard, or back to the provider to ask for consent.'}
+        '302': {description: 'To the dashboard, or back to the provider to ask for a refresh token.'}
         '400':
           description: A page that says why nobody is signed in.
           content:
@@ -6385,7 +6385,7 @@ components:
       properties:
         description: {type: string, nullable: true, maxLength: 1000}
         timezone: {type: string, nullable: true, maxLength: 1000, description: "The zone of its days. Empty: the job's zone."}
-        all_jobs: {type: boolean, nullable: true, default: false}
+        all_jobs: {type: boolean, nullable: true, x-default: false}
         days:
           type: array
           nullable: true
@@ -6407,21 +6407,21 @@ components:
       properties:
         group: {type: integer, format: int64, minimum: 1, description: "When the run was due, in ns since 1970. Required without `run_id`."}
         run_id: {$ref: "#/components/schemas/RunId"}
-        attempt: {type: integer, minimum: 1, default: 1}
+        attempt: {type: integer, minimum: 1, x-default: 1}
         node_name: {type: string, maxLength: 1000}
         state:
           type: string
           nullable: true
           description: "Default: `success` or `failed`, depending on the field `success`, or `lost` if the execution has not finished."
           enum: [success, failed, timed_out, killed, lost, null]
-        success: {type: boolean, default: false}
+        success: {type: boolean, x-default: false}
         started_at: {type: string, format: date-time, nullable: true}
         finished_at: {type: string, format: date-time, nullable: true}
         exit_code: {type: integer, nullable: true}
         error: {type: string}
         fire_time: {type: string, format: date-time, nullable: true, description: "When it was due. Default: the time of the `group`."}
         external_id: {type: string, maxLength: 1000, description: The id that the run has in the other system.}
-        trigger: {type: string, enum: [schedule, manual, parent, backfill, create, file, link], default: schedule}
+        trigger: {type: string, enum: [schedule, manual, parent, backfill, create, file, link], x-default: schedule}
         trigger_type: {type: string, maxLength: 1000}
         trigger_description: {type: string, maxLength: 1000}
         trigger_data: {type: object, nullable: true, description: "At most 100,000 bytes of JSON."}
@@ -6429,7 +6429,7 @@ components:
         return_data: {description: "Any JSON, at most 100,000 bytes."}
         output: {type: string, description: "At most 1 MiB. Send more in parts: repeat the execution with the next `output_offset`."}
         output_base64: {type: string, description: "In place of `output`, if that is not UTF-8."}
-        output_offset: {type: integer, format: int64, minimum: 0, default: 0, description: Where this part of the output begins.}
+        output_offset: {type: integer, format: int64, minimum: 0, x-default: 0, description: Where this part of the output begins.}
         output_size: {type: integer, format: int64, minimum: 0, nullable: true, description: "The size of all parts, in bytes."}
         output_sha256: {type: string, description: The digest of all parts.}
 
@@ -6449,7 +6449,7 @@ components:
         start: {type: string, format: date-time, nullable: true, description: When a one-off blackout begins.}
         end: {type: string, format: date-time, nullable: true, description: When jobs may run again. A date needs a time of day.}
         schedule: {type: string, nullable: true, description: When a recurring blackout begins.}
-        duration: {type: string, nullable: true, default: 0s, description: How long a recurring blackout lasts.}
+        duration: {type: string, nullable: true, description: How long a recurring blackout lasts., x-default: 0s}
         timezone: {type: string, maxLength: 1000, nullable: true, description: An IANA time zone. The default is the job's or calendar's
             zone.}
     Counterpart:
@@ -6496,8 +6496,8 @@ components:
           maxItems: 20
           nullable: true
           description: Additional schedules. If several fire at the same instant, the job runs once with all their variables.
-        spread: {type: string, nullable: true, default: 0s, description: Delays every fire by a fixed time of up to this duration. The delay
-            is derived from the job's name.}
+        spread: {type: string, nullable: true, description: Delays every fire by a fixed time of up to this duration. The delay is derived
+            from the job's name., x-default: 0s}
         calendars:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -6514,8 +6514,8 @@ components:
           type: string
           enum: [independent, dsari, null]
           nullable: true
-          default: independent
           description: How `H` in a schedule is derived from the job's name.
+          x-default: independent
         hash_id: {type: string, maxLength: 1000, nullable: true, description: 'Replaces the name as the input for hashed schedules and `spread`.
             A rename sets it to the old name, so that the job keeps its times.'}
         owner: {type: string, maxLength: 1000, nullable: true, description: The person or team responsible for the job.}
@@ -6548,17 +6548,17 @@ components:
         retry:
           type: object
           properties:
-            initial: {type: string, nullable: true, default: 1s, description: The delay before the first retry.}
-            factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0, description: Each further delay is multiplied
-                by this number.}
-            maximum: {type: string, nullable: true, default: 5m, description: 'The length at which delays stop growing. If `initial` is
-                longer, every delay is `initial`.'}
+            initial: {type: string, nullable: true, description: The delay before the first retry., x-default: 1s}
+            factor: {type: number, maximum: 100, minimum: 1, nullable: true, description: Each further delay is multiplied by this number.,
+              x-default: 2.0}
+            maximum: {type: string, nullable: true, description: 'The length at which delays stop growing. If `initial` is longer, every
+                delay is `initial`.', x-default: 5m}
             'on':
               type: string
               enum: [same, any, null]
               nullable: true
-              default: same
               description: Where a retry runs.
+              x-default: same
           nullable: true
           description: The backoff between attempts, and where retries run.
         parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of the named job, as in
@@ -6580,8 +6580,8 @@ components:
                       type: string
                       enum: [success, failure, completion, null]
                       nullable: true
-                      default: success
                       description: How the parent's run must end.
+                      x-default: success
               maxItems: 20
               minItems: 1
               description: The parent jobs, as names or objects. You can also write this list directly as `depends_on`.
@@ -6589,16 +6589,16 @@ components:
               type: string
               enum: [all, any, null]
               nullable: true
-              default: all
               description: Whether the job waits for `all` parents, or runs after `any` of them.
-            window: {type: string, nullable: true, default: 1d, description: 'With `require: all`, how far apart the runs of parents without
-                a common ancestor may end.'}
+              x-default: all
+            window: {type: string, nullable: true, description: 'With `require: all`, how far apart the runs of parents without a common
+                ancestor may end.', x-default: 1d}
             match:
               type: string
               enum: [oldest, newest, null]
               nullable: true
-              default: oldest
               description: 'With `require: all`, which waiting run is used if the parents have no common ancestor.'
+              x-default: oldest
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
         approval:
@@ -6607,7 +6607,7 @@ components:
           properties:
             role: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: The role whose holders may approve
                 or reject a run. It must cover the job. Administrators always may.}
-            timeout: {type: string, nullable: true, default: 1d, description: 'How long a run waits for an answer. After that, it is missed.'}
+            timeout: {type: string, nullable: true, description: 'How long a run waits for an answer. After that, it is missed.', x-default: 1d}
           nullable: true
           description: 'Makes each run wait until a person approves it, whatever has started it. An edit that changes what would run ends
             such runs. If you omit this field, the stored value is kept: `null` removes it.'
@@ -6619,8 +6619,8 @@ components:
           type: string
           enum: [success, failure, always, null]
           nullable: true
-          default: success
           description: 'When a step runs: after its parents'' `success`, after the `failure` of any earlier step, or `always`.'
+          x-default: success
         nothing_to_do:
           anyOf:
           - {type: integer, nullable: true}
@@ -6642,8 +6642,8 @@ components:
           type: string
           enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace, '', null]
           nullable: true
-          default: allow
           description: What happens when a run is due while an earlier run is still active. An empty value means `allow`.
+          x-default: allow
         executor: {type: string, maxLength: 1000, nullable: true, description: 'What runs the job: `shell`, `http` or another name from
             `dkron executor list`. With `external`, another scheduler runs the job and reports the results.'}
         executor_config:
@@ -6668,12 +6668,12 @@ components:
               type: string
               enum: [all, latest, none, null]
               nullable: true
-              default: all
               description: Which late fires run. A delay of up to a second counts as on time.
+              x-default: all
           nullable: true
           description: What happens to fires that could not start on time, for example because the cluster was down.
-        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, default: 100, description: How many of the job's runs may
-            wait at a time. Further runs are skipped.}
+        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, description: How many of the job's runs may wait at a time.
+            Further runs are skipped., x-default: 100}
         concurrency_groups:
           type: array
           items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
@@ -6683,8 +6683,8 @@ components:
             has ended. The groups must exist.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
             they wait for a concurrency group, or when the cluster is behind.'}
-        wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
-            With `0s`, it waits as long as `catchup` allows, and is skipped at once if no such node is expected back.'}
+        wait_for_target: {type: string, nullable: true, description: 'How long a run waits for a node with the job''s tags. With `0s`, it
+            waits as long as `catchup` allows, and is skipped at once if no such node is expected back.', x-default: 0s}
         retention:
           type: object
           properties:
@@ -6707,10 +6707,10 @@ components:
           nullable: true
           description: How much of the job's history is kept. Each limit defaults to the servers' setting, and can be `none`.
         notify: {$ref: '#/components/schemas/NotifyFields'}
-        grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. For an
-            external job: how late it may report.'}
-        expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before an alert is sent. With `0s`,
-            the limit is derived from earlier runs.'}
+        grace: {type: string, nullable: true, description: 'How late a run may start before that counts as a failure. For an external job:
+            how late it may report.', x-default: 1m}
+        expected: {type: string, nullable: true, description: 'How long a run may take before an alert is sent. With `0s`, the limit is
+            derived from earlier runs.', x-default: 0s}
         parameters:
           type: array
           items:
@@ -6722,8 +6722,8 @@ components:
                 type: string
                 enum: [string, integer, number, boolean, date, null]
                 nullable: true
-                default: string
                 description: The type against which values are checked when a run is triggered.
+                x-default: string
               default: {description: The value if the trigger gives none. It is required if the job also runs on a schedule or after parents.}
               choices:
                 type: array
@@ -6766,8 +6766,8 @@ components:
           maxItems: 20
           nullable: true
           description: Additional schedules. If several fire at the same instant, the job runs once with all their variables.
-        spread: {type: string, nullable: true, default: 0s, description: Delays every fire by a fixed time of up to this duration. The delay
-            is derived from the job's name.}
+        spread: {type: string, nullable: true, description: Delays every fire by a fixed time of up to this duration. The delay is derived
+            from the job's name., x-default: 0s}
         calendars:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -6784,8 +6784,8 @@ components:
           type: string
           enum: [independent, dsari, null]
           nullable: true
-          default: independent
           description: How `H` in a schedule is derived from the job's name.
+          x-default: independent
         hash_id: {type: string, maxLength: 1000, nullable: true, description: 'Replaces the name as the input for hashed schedules and `spread`.
             A rename sets it to the old name, so that the job keeps its times.'}
         owner: {type: string, maxLength: 1000, nullable: true, description: The person or team responsible for the job.}
@@ -6818,17 +6818,17 @@ components:
         retry:
           type: object
           properties:
-            initial: {type: string, nullable: true, default: 1s, description: The delay before the first retry.}
-            factor: {type: number, maximum: 100, minimum: 1, nullable: true, default: 2.0, description: Each further delay is multiplied
-                by this number.}
-            maximum: {type: string, nullable: true, default: 5m, description: 'The length at which delays stop growing. If `initial` is
-                longer, every delay is `initial`.'}
+            initial: {type: string, nullable: true, description: The delay before the first retry., x-default: 1s}
+            factor: {type: number, maximum: 100, minimum: 1, nullable: true, description: Each further delay is multiplied by this number.,
+              x-default: 2.0}
+            maximum: {type: string, nullable: true, description: 'The length at which delays stop growing. If `initial` is longer, every
+                delay is `initial`.', x-default: 5m}
             'on':
               type: string
               enum: [same, any, null]
               nullable: true
-              default: same
               description: Where a retry runs.
+              x-default: same
           nullable: true
           description: The backoff between attempts, and where retries run.
         parent_job: {type: string, maxLength: 1000, nullable: true, description: 'Runs the job after each success of the named job, as in
@@ -6850,8 +6850,8 @@ components:
                       type: string
                       enum: [success, failure, completion, null]
                       nullable: true
-                      default: success
                       description: How the parent's run must end.
+                      x-default: success
               maxItems: 20
               minItems: 1
               description: The parent jobs, as names or objects. You can also write this list directly as `depends_on`.
@@ -6859,16 +6859,16 @@ components:
               type: string
               enum: [all, any, null]
               nullable: true
-              default: all
               description: Whether the job waits for `all` parents, or runs after `any` of them.
-            window: {type: string, nullable: true, default: 1d, description: 'With `require: all`, how far apart the runs of parents without
-                a common ancestor may end.'}
+              x-default: all
+            window: {type: string, nullable: true, description: 'With `require: all`, how far apart the runs of parents without a common
+                ancestor may end.', x-default: 1d}
             match:
               type: string
               enum: [oldest, newest, null]
               nullable: true
-              default: oldest
               description: 'With `require: all`, which waiting run is used if the parents have no common ancestor.'
+              x-default: oldest
           nullable: true
           description: The parents whose runs start the job, instead of `parent_job` or a schedule.
         approval:
@@ -6877,7 +6877,7 @@ components:
           properties:
             role: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: The role whose holders may approve
                 or reject a run. It must cover the job. Administrators always may.}
-            timeout: {type: string, nullable: true, default: 1d, description: 'How long a run waits for an answer. After that, it is missed.'}
+            timeout: {type: string, nullable: true, description: 'How long a run waits for an answer. After that, it is missed.', x-default: 1d}
           nullable: true
           description: 'Makes each run wait until a person approves it, whatever has started it. An edit that changes what would run ends
             such runs. If you omit this field, the stored value is kept: `null` removes it.'
@@ -6889,8 +6889,8 @@ components:
           type: string
           enum: [success, failure, always, null]
           nullable: true
-          default: success
           description: 'When a step runs: after its parents'' `success`, after the `failure` of any earlier step, or `always`.'
+          x-default: success
         nothing_to_do:
           anyOf:
           - {type: integer, nullable: true}
@@ -6912,8 +6912,8 @@ components:
           type: string
           enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace, '', null]
           nullable: true
-          default: allow
           description: What happens when a run is due while an earlier run is still active. An empty value means `allow`.
+          x-default: allow
         executor: {type: string, maxLength: 1000, nullable: true, description: 'What runs the job: `shell`, `http` or another name from
             `dkron executor list`. With `external`, another scheduler runs the job and reports the results.'}
         executor_config:
@@ -6938,12 +6938,12 @@ components:
               type: string
               enum: [all, latest, none, null]
               nullable: true
-              default: all
               description: Which late fires run. A delay of up to a second counts as on time.
+              x-default: all
           nullable: true
           description: What happens to fires that could not start on time, for example because the cluster was down.
-        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, default: 100, description: How many of the job's runs may
-            wait at a time. Further runs are skipped.}
+        queue_limit: {type: integer, maximum: 1000, minimum: 1, nullable: true, description: How many of the job's runs may wait at a time.
+            Further runs are skipped., x-default: 100}
         concurrency_groups:
           type: array
           items: {type: string, pattern: '^[- A-Za-z0-9_+.:@]{1,64}$'}
@@ -6953,8 +6953,8 @@ components:
             has ended. The groups must exist.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
             they wait for a concurrency group, or when the cluster is behind.'}
-        wait_for_target: {type: string, nullable: true, default: 0s, description: 'How long a run waits for a node with the job''s tags.
-            With `0s`, it waits as long as `catchup` allows, and is skipped at once if no such node is expected back.'}
+        wait_for_target: {type: string, nullable: true, description: 'How long a run waits for a node with the job''s tags. With `0s`, it
+            waits as long as `catchup` allows, and is skipped at once if no such node is expected back.', x-default: 0s}
         retention:
           type: object
           properties:
@@ -6977,10 +6977,10 @@ components:
           nullable: true
           description: How much of the job's history is kept. Each limit defaults to the servers' setting, and can be `none`.
         notify: {$ref: '#/components/schemas/NotifyFields'}
-        grace: {type: string, nullable: true, default: 1m, description: 'How late a run may start before that counts as a failure. For an
-            external job: how late it may report.'}
-        expected: {type: string, nullable: true, default: 0s, description: 'How long a run may take before an alert is sent. With `0s`,
-            the limit is derived from earlier runs.'}
+        grace: {type: string, nullable: true, description: 'How late a run may start before that counts as a failure. For an external job:
+            how late it may report.', x-default: 1m}
+        expected: {type: string, nullable: true, description: 'How long a run may take before an alert is sent. With `0s`, the limit is
+            derived from earlier runs.', x-default: 0s}
         parameters:
           type: array
           items:
@@ -6992,8 +6992,8 @@ components:
                 type: string
                 enum: [string, integer, number, boolean, date, null]
                 nullable: true
-                default: string
                 description: The type against which values are checked when a run is triggered.
+                x-default: string
               default: {description: The value if the trigger gives none. It is required if the job also runs on a schedule or after parents.}
               choices:
                 type: array
@@ -7279,18 +7279,18 @@ components:
             enum: [failure, recovery, unusual]
           maxItems: 3
           nullable: true
-          default: [failure, recovery]
           description: The events that cause a notification.
-        every: {type: string, nullable: true, default: 1d, description: How often to send a reminder while the job still fails. `0s` turns
-            reminders off.}
+          x-default: [failure, recovery]
+        every: {type: string, nullable: true, description: How often to send a reminder while the job still fails. `0s` turns reminders
+            off., x-default: 1d}
         after: {type: string, maxLength: 1000, nullable: true, description: 'How many runs in a row must fail before a notification is sent,
             such as `3`, or for how long the job must be failing, such as `20m`. By default, the first failure is reported.'}
         level:
           type: string
           enum: [normal, urgent, null]
           nullable: true
-          default: normal
           description: Whether quiet hours and rate limits can delay the job's notifications.
+          x-default: normal
         escalate: {$ref: '#/components/schemas/EscalationFields'}
         output: {type: boolean, nullable: true, description: 'Sends the output of every run that prints something to the mail recipients,
             like cron''s `MAILTO`.'}
@@ -7299,7 +7299,7 @@ components:
     EscalationFields:
       type: object
       properties:
-        after: {type: string, nullable: true, default: 30m, description: How long to wait after the notification.}
+        after: {type: string, nullable: true, description: How long to wait after the notification., x-default: 30m}
         to:
           type: array
           items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
@@ -7331,7 +7331,7 @@ components:
           type: string
           x-type: text
           enum: [missing, always, never]
-          default: missing
+          x-default: missing
           description: When to pull the image.
         registry_user: {type: string, x-type: text, description: 'The user for the image''s registry. Default: the agent user''s docker
             login.'}
@@ -7343,7 +7343,7 @@ components:
         host: {type: string, x-type: text, description: 'The engine: unix://PATH or tcp://HOST:PORT. Default: the agent''s DOCKER_HOST,
             or the usual sockets.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     EcsOptions:
       type: object
@@ -7353,7 +7353,7 @@ components:
         taskdefBody: {type: string, x-type: text, description: 'A task definition in JSON or YAML, instead of taskdefName. It is registered
             only if it has changed.'}
         region: {type: string, x-type: text, description: 'The region. Default: the node''s.'}
-        cluster: {type: string, x-type: text, default: default, description: The cluster's name or ARN.}
+        cluster: {type: string, x-type: text, x-default: default, description: The cluster's name or ARN.}
         service: {type: string, x-type: text, description: 'The container that gets overrides and the variables. Default: the first.'}
         overrides: {type: string, x-type: list, description: 'Replaces the container''s command: a list, or comma-separated words.'}
         shell: {type: string, x-type: boolean, description: 'Runs overrides with the image''s /bin/sh. Needed for pipes, > and &&. ECS can''t
@@ -7362,19 +7362,19 @@ components:
         fargate: {type: string, x-type: boolean, description: 'Runs the task on Fargate. Default: where the cluster puts it.'}
         subnet: {type: string, x-type: list, description: 'The subnets, for the network mode awsvpc.'}
         securityGroup: {type: string, x-type: list, description: 'The security groups in these subnets. Default: the VPC''s.'}
-        assignPublicIp: {type: string, x-type: boolean, default: 'true', description: 'With fargate: whether the task gets a public address.'}
+        assignPublicIp: {type: string, x-type: boolean, x-default: 'true', description: 'With fargate: whether the task gets a public address.'}
         logGroup: {type: string, x-type: text, description: The log group for those containers of taskdefBody that have no logConfiguration.}
         propagateTags:
           type: string
           x-type: text
           enum: [NONE, TASK_DEFINITION]
-          default: NONE
+          x-default: NONE
           description: Whether the task gets the tags of its definition.
         enableExecuteCommand: {type: string, x-type: boolean, description: Allows ECS Exec in the task's containers.}
         maxAttempts: {type: string, x-type: integer, description: 'A time limit for the task, in units of 6 seconds. Default: only timeout
             applies.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     GcppubsubOptions:
       type: object
@@ -7387,8 +7387,8 @@ components:
         attributes: {type: string, x-type: map, description: The attributes of the message.}
         orderingKey: {type: string, x-type: text, description: Messages with the same key are delivered in order.}
         credentials: {type: string, x-type: secret, description: 'A service account key in JSON. Default: the node''s, such as GOOGLE_APPLICATION_CREDENTIALS.'}
-        timeout: {type: string, x-type: duration, default: 15s, description: How long Pub/Sub may take to confirm the message.}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        timeout: {type: string, x-type: duration, x-default: 15s, description: How long Pub/Sub may take to confirm the message.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     GrpcOptions:
       type: object
@@ -7404,8 +7404,8 @@ components:
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
         tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
-        timeout: {type: string, x-type: duration, default: 30s, description: How long the call may take.}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        timeout: {type: string, x-type: duration, x-default: 30s, description: How long the call may take.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     HttpOptions:
       type: object
@@ -7416,7 +7416,7 @@ components:
         url: {type: string, x-type: text, description: Where to send the request.}
         headers: {type: string, x-type: list, description: 'Headers, as a list of "Name: value" or as an object.'}
         body: {type: string, x-type: text, description: 'The body. An object or list is sent as JSON, by default as application/json.'}
-        timeout: {type: string, x-type: duration, default: 30s, description: The time limit for the request and response.}
+        timeout: {type: string, x-type: duration, x-default: 30s, description: The time limit for the request and response.}
         expectCode: {type: string, x-type: list, description: 'Status codes that mean success, such as 200,201. Default: 2xx.'}
         expectBody: {type: string, x-type: text, description: A regular expression. The response's body must contain a match.}
         debug: {type: string, x-type: boolean, description: Writes the response's headers to the node's log.}
@@ -7448,17 +7448,17 @@ components:
           type: string
           x-type: text
           enum: [plain, sha256, sha512]
-          default: sha512
+          x-default: sha512
           description: The SASL mechanism. plain sends the password, so use it with TLS.
-        idempotent: {type: string, x-type: boolean, default: 'true', description: Prevents duplicates within a run. Turn it off if the broker
-            refuses idempotent producers. Brokers before 2.8 require the IdempotentWrite permission.}
+        idempotent: {type: string, x-type: boolean, x-default: 'true', description: Prevents duplicates within a run. Turn it off if the
+            broker refuses idempotent producers. Brokers before 2.8 require the IdempotentWrite permission.}
         debug: {type: string, x-type: boolean, description: Adds the log of the connection to the output.}
         tlsInsecureSkipVerify: {type: string, x-type: boolean, description: Accepts any certificate of a broker.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
         tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
-        timeout: {type: string, x-type: duration, default: 30s, description: How long it may take until the broker has confirmed the message.}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        timeout: {type: string, x-type: duration, x-default: 30s, description: How long it may take until the broker has confirmed the message.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     KubernetesOptions:
       type: object
@@ -7474,10 +7474,10 @@ components:
         template: {type: string, x-type: text, description: 'A Job, a pod template or a pod''s spec, in YAML or JSON, instead of an image.'}
         template_file: {type: string, x-type: text, description: The path of a template on the node.}
         namespace: {type: string, x-type: text, description: 'Where the Job is created. Default: the template''s, else the agent''s.'}
-        start_timeout: {type: string, x-type: duration, default: 10m, description: 'How long the pod may take to start: to find a node and
-            pull its images.'}
+        start_timeout: {type: string, x-type: duration, x-default: 10m, description: 'How long the pod may take to start: to find a node
+            and pull its images.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     NatsOptions:
       type: object
@@ -7497,8 +7497,8 @@ components:
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
         tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
-        timeout: {type: string, x-type: duration, default: 30s, description: How long it may take until the broker has confirmed the message.}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        timeout: {type: string, x-type: duration, x-default: 30s, description: How long it may take until the broker has confirmed the message.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     RabbitmqOptions:
       type: object
@@ -7517,23 +7517,23 @@ components:
         queue.exclusive: {type: string, x-type: boolean, description: The created queue is deleted at the end of the run.}
         message.body: {type: string, x-type: text, description: The message.}
         message.base64Body: {type: string, x-type: text, description: 'The message in base64, instead of message.body.'}
-        message.content_type: {type: string, x-type: text, default: text/plain, description: The message's content type.}
+        message.content_type: {type: string, x-type: text, x-default: text/plain, description: The message's content type.}
         message.delivery_mode:
           type: string
           x-type: text
           enum: ['0', '1', '2']
-          default: '2'
+          x-default: '2'
           description: 2 survives a restart in a durable queue, 0 and 1 don't.
         message.messageId: {type: string, x-type: text, description: 'The message''s id. Default: random.'}
         message.headers: {type: string, x-type: map, description: The message's headers.}
-        mandatory: {type: string, x-type: boolean, default: 'true', description: Whether the run fails if no queue gets the message.}
+        mandatory: {type: string, x-type: boolean, x-default: 'true', description: Whether the run fails if no queue gets the message.}
         debug: {type: string, x-type: boolean, description: Adds the log of the connection to the output.}
         tlsInsecureSkipVerify: {type: string, x-type: boolean, description: Accepts any certificate of a broker.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
         tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with the client's key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
-        timeout: {type: string, x-type: duration, default: 30s, description: How long it may take until the broker has confirmed the message.}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        timeout: {type: string, x-type: duration, x-default: 30s, description: How long it may take until the broker has confirmed the message.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     ShellOptions:
       type: object
@@ -7552,10 +7552,10 @@ components:
         payload: {type: string, x-type: text, description: 'Standard input, in base64.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Then its process group gets TERM, and KILL after
             kill_grace.'}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: The time between TERM and KILL.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: The time between TERM and KILL.}
         mem_limit: {type: string, x-type: size, description: The memory limit for all of the run's processes together. A run that exceeds
             it is killed.}
-        files_limit: {type: string, x-type: size, default: 100MB, description: How much a run may leave in $RETURN_FILES_DIR. A run that
+        files_limit: {type: string, x-type: size, x-default: 100MB, description: How much a run may leave in $RETURN_FILES_DIR. A run that
             leaves more fails.}
         cpu_limit: {type: string, x-type: number, description: 'How many CPUs the run may use, such as 0.5. Needs a cgroup.'}
         max_processes: {type: string, x-type: integer, description: The most processes and threads of a run. Needs a cgroup.}
@@ -7585,14 +7585,14 @@ components:
           type: string
           x-type: text
           enum: [table, csv, json]
-          default: table
+          x-default: table
           description: 'How rows are written. json: one object per line.'
-        limit: {type: string, x-type: integer, default: '1000', description: How many rows are written at most. The statement still runs
+        limit: {type: string, x-type: integer, x-default: '1000', description: How many rows are written at most. The statement still runs
             for all rows.}
         fail_if: {type: string, x-type: text, description: 'A condition that fails the run, such as `rows > 0` or `total < 100`. It compares
             the number of rows, or a column of any row, with a number, a time, ''text'' or null. The operators are =, !=, <, <=, > and >=.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     SshOptions:
       type: object
@@ -7610,10 +7610,10 @@ components:
         password: {type: string, x-type: secret, description: 'The password of the user there, as a secret.'}
         known_hosts: {type: string, x-type: text, description: 'The host''s public key, or a file on the node that has it. Default: the
             agent user''s ~/.ssh/known_hosts.'}
-        shell: {type: string, x-type: boolean, default: 'true', description: 'Runs the command with the host''s /bin/sh. Turn it off for
+        shell: {type: string, x-type: boolean, x-default: 'true', description: 'Runs the command with the host''s /bin/sh. Turn it off for
             devices that have none, and for keys that allow only one command.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
-        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     ChannelFields:
       type: object
@@ -7635,8 +7635,8 @@ components:
               type: string
               enum: [auto, starttls, tls, none, null]
               nullable: true
-              default: auto
               description: '`auto` is STARTTLS if the server offers it, and TLS on port 465.'
+              x-default: auto
             username: {type: string, maxLength: 1000, nullable: true}
             password: {type: string, maxLength: 1000, nullable: true, description: Secret.}
             sender: {type: string, maxLength: 1000, nullable: true, description: 'The sender''s address. If empty, the servers'' `mail-from`
@@ -7653,7 +7653,7 @@ components:
           type: object
           properties:
             url: {type: string, maxLength: 2000, minLength: 1, description: 'Secret, because many services put a token into it.'}
-            method: {type: string, maxLength: 1000, nullable: true, default: POST}
+            method: {type: string, maxLength: 1000, nullable: true, x-default: POST}
             headers:
               type: object
               additionalProperties: {type: string, maxLength: 1000}
@@ -7713,13 +7713,13 @@ components:
           maxItems: 20
           nullable: true
           description: Times when messages wait, unless they are urgent. They then arrive as one digest.
-        limit: {type: integer, maximum: 10000, minimum: 1, nullable: true, default: 20, description: The hourly limit of messages about
-            the jobs of one owner. Each team counts separately. Further messages wait and then arrive as one. Urgent messages and cluster
-            alarms are exempt.}
+        limit: {type: integer, maximum: 10000, minimum: 1, nullable: true, description: The hourly limit of messages about the jobs of one
+            owner. Each team counts separately. Further messages wait and then arrive as one. Urgent messages and cluster alarms are exempt.,
+          x-default: 20}
         escalate:
           type: object
           properties:
-            after: {type: string, nullable: true, default: 30m, description: How long to wait after the notification.}
+            after: {type: string, nullable: true, description: How long to wait after the notification., x-default: 30m}
             to:
               type: array
               items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}

@@ -350,10 +350,22 @@ def generate_files() -> dict[Path, str]:
     registry.add(re.findall(r"#/components/schemas/(\w+)", paths + parameters + middle + tail))
     schemas = job_schemas(registry) | option_schemas() | channel_schemas() | role_schemas() | calendar_schemas(registry)
     schemas |= dict(sorted(registry.named.items())) | execution_schemas(registry.named["Execution"])
+    _rename_defaults(schemas)
     return {
         OPENAPI_PATH: head + paths + components + parameters + middle + _dump(schemas, indent="    ") + tail,
         CLIENT_PATH: ClientTypes(schemas).module(),
     }
+
+
+def _rename_defaults(schema: Any) -> None:
+    """openapi-typescript requires each field of a named schema that has a `default`, as if it were a response."""
+    if isinstance(schema, dict):
+        for field in schema.get("properties", {}).values():
+            if "default" in field:
+                field["x-default"] = field.pop("default")
+        schema = [*schema.values()]
+    for part in schema if isinstance(schema, list) else ():
+        _rename_defaults(part)
 
 
 def _dump(section: dict[str, Any], indent: str) -> str:

@@ -3,7 +3,7 @@ token or a user, may run that job."""
 
 import asyncio
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple
@@ -11,7 +11,13 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from dkronpy.api.auth.callers import Authenticator
-from dkronpy.api.auth.oidc.provider import GrantRefusedError, GrantUnconfirmedError, OidcClient, ProviderError
+from dkronpy.api.auth.oidc.provider import (
+    AnswerLostError,
+    GrantRefusedError,
+    GrantUnconfirmedError,
+    OidcClient,
+    ProviderError,
+)
 from dkronpy.api.auth.oidc.users import SignedInUser
 from dkronpy.api.base.access import ANONYMOUS, ApiCaller
 from dkronpy.api.base.context import ContextUser
@@ -157,6 +163,13 @@ class LinkOwners(ContextUser):
             if (owner := self.find_owner(link)) is not None:
                 await self._catalog.links.record_owner_status(job, id, link, owner, self.find_lost_access(job, link))
 
+    async def revoke_refresh_tokens(self, deleted: Iterable[UserRecord]) -> None:
+        """The provider would keep an offline session for each, often for a month."""
+        provider = OidcClient(self._settings(), self._now)
+        for user in deleted:
+            if user.issuer == provider.settings.oidc_issuer:
+                await provider.revoke(self._catalog.users.refresh_token(user))
+
     async def remove_user(self, name: str) -> list[JobLink]:
         """Delete the users of this name, and end the ownerless links that have the name. Return all links that no
         longer work as a result. Raises StoreError."""
@@ -166,6 +179,7 @@ class LinkOwners(ContextUser):
         ids = set[str]()
         for user in self._catalog.users.find_by_name(name):
             await self._catalog.users.delete(user)
+            await self.revoke_refresh_tokens([user])
             ids.add(user.id)  # their links may be under an earlier name
         links = self.usable_links()
         owned = (one for one in links if one.link.by == name or (one.link.owner and one.link.owner.id in ids))
@@ -220,7 +234,7 @@ class OwnerMaintenance:
         owners = (link.owner for _, _, link in self._owners.usable_links() if link.owner is not None)
         users = (user.key for owner in owners if (user := self._users.find_by_id(owner.id)) is not None)
         session_users = (session.user_key for session in self._sessions.list_active().values())
-        await self._users.delete_unused({*users, *session_users})
+        await self._owners.revoke_refresh_tokens(await self._users.delete_unused({*users, *session_users}))
 
     async def ask_provider(self) -> None:
         """Ask the identity provider whether each user with a refresh token still exists. Raises StoreError."""
@@ -246,11 +260,17 @@ class OwnerMaintenance:
             return
         try:
             grant = await provider.refresh(token)
+        except AnswerLostError:
+            await self._users.amend(user, lambda old: replace(old, unanswered=True))
+            raise
         except (GrantRefusedError, GrantUnconfirmedError) as error:
             if isinstance(error, GrantUnconfirmedError) and self._services.now() - user.confirmed < MAX_UNCONFIRMED_NS:
                 raise
-            if await self._users.amend(user, lambda old: replace(old, sealed="", refused=True)):
-                log.warning("the sessions and links of %s end, because %s", user.name, error)
+            # After a lost answer, the refusal may only mean that the token is outdated. The user then counts as one
+            # without a token, and a sign-in shows the truth.
+            if await self._users.amend(user, lambda old: replace(old, sealed="", refused=not old.unanswered)):
+                what = "sessions" if user.unanswered else "sessions and links"
+                log.warning("the %s of %s end, because %s", what, user.name, error)
                 await self._sessions.end_all(lambda each: each.user_key == user.key, by=provider.settings.provider_name)
             return
         # The refresh may have invalidated the old token, so the new one is stored before anything else can fail.

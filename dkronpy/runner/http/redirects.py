@@ -1,7 +1,9 @@
 """Decides what follows a redirect. The job's request must reach the server whole, and its secrets no other server."""
 
+import re
 from typing import Final
 
+import aiohttp
 from yarl import URL
 
 from dkronpy.core.options.http import HttpConfig
@@ -10,10 +12,17 @@ from dkronpy.runner.http.request import JobRequest, parse_url
 from dkronpy.util.net.urls import split_url
 
 REDIRECT_CODES: Final = frozenset({301, 302, 303, 307, 308})
+_LOGIN_PATH_PATTERN: Final = re.compile(r"/(?:log[-_]?in|sign[-_]?in|sso|authorize)(?:\.\w+)?(?:/|$)", re.IGNORECASE)
 
 
 class RedirectRefusedError(ValueError):
     """A redirect is not followed. The message continues a sentence that begins with the server."""
+
+
+def keep_cookies(request: JobRequest, redirect: aiohttp.ClientResponse) -> JobRequest:
+    cookies = aiohttp.CookieJar(unsafe=True, quote_cookie=False) if request.cookies is None else request.cookies
+    cookies.update_cookies(redirect.cookies, request.url)
+    return request._replace(cookies=cookies)
 
 
 def follow_redirect(config: HttpConfig, request: JobRequest, status: int, location: str) -> tuple[JobRequest, str]:
@@ -35,7 +44,18 @@ def follow_redirect(config: HttpConfig, request: JobRequest, status: int, locati
     note = f"redirected ({status}) to {request.method} {place}"
     if withheld:
         note += f", which does not get {', '.join(withheld)}"
-    return request._replace(url=url, login=login or request.login), note
+    return request._replace(url=url, login=login or request.login, withheld=(*request.withheld, *withheld)), note
+
+
+def refuse_login_page(config: HttpConfig, request: JobRequest, response: aiohttp.ClientResponse) -> None:
+    """Raise RedirectRefusedError for a page that has only said 200 to a stranger. A download from a signed URL needs no
+    credentials, and `expectBody` can tell the difference itself."""
+    if not request.withheld or config.body_pattern is not None or not 200 <= response.status <= 299:
+        return
+    if response.content_type == "text/html" or _LOGIN_PATH_PATTERN.search(request.url.path):
+        fix = "write the URL that may get that, or expectBody if this page means success"
+        problem = f"seems to be a login page, since it did not get {', '.join(request.withheld)}"
+        raise RedirectRefusedError(f"answered with {request.url.with_query(None)}, which {problem}: {fix}")
 
 
 def _resolve(base: URL, location: str) -> tuple[URL, str]:

@@ -28,6 +28,10 @@ class JobRequest(NamedTuple):
     headers: tuple[tuple[str, str], ...]
     body: bytes
     signing_keys: tuple[bytes, ...]
+    withheld: tuple[str, ...] = ()
+    """The job's credentials that a redirect to another server has left behind."""
+    cookies: aiohttp.CookieJar | None = None
+    """Those that the redirects of this call have set."""
 
     def build_headers(self, webhook_id: str, traceparent: str) -> CIMultiDict[str]:
         """Return all headers, with a signature of this moment if there are keys. Raises ValueError."""
@@ -43,6 +47,10 @@ class JobRequest(NamedTuple):
             headers["Authorization"] = self.login
         if self.body and "Content-Type" not in headers and _is_json(self.body):  # Many servers need this type.
             headers["Content-Type"] = "application/json"
+        if self.cookies is not None and (cookies := self.cookies.filter_cookies(self.url)):
+            own = (pair.strip() for line in headers.popall("Cookie", ()) for pair in line.split(";"))
+            kept = (pair for pair in own if pair and pair.partition("=")[0] not in cookies)
+            headers["Cookie"] = "; ".join([*kept, *(f"{name}={each.coded_value}" for name, each in cookies.items())])
         headers.setdefault("Accept-Encoding", "gzip")
         if traceparent:
             headers.setdefault("traceparent", traceparent)

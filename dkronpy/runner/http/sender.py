@@ -24,7 +24,7 @@ from dkronpy.runner.http.connector import WatchingConnector
 from dkronpy.runner.http.deadlines import Deadlines
 from dkronpy.runner.http.outcome import HttpOutcome
 from dkronpy.runner.http.progress import RequestProgress, describe_connect_error
-from dkronpy.runner.http.redirects import REDIRECT_CODES, follow_redirect
+from dkronpy.runner.http.redirects import REDIRECT_CODES, follow_redirect, keep_cookies, refuse_login_page
 from dkronpy.runner.http.request import build_request
 from dkronpy.runner.secret_values import SecretMask
 from dkronpy.runner.spool import format_note
@@ -136,6 +136,7 @@ class HttpSender:
                 request.url,
                 headers=request.build_headers(webhook_id, dispatch.chain_env.get(TRACE_VARIABLE, "")),
                 data=request.body or None,
+                skip_auto_headers=None if request.body else ("Content-Type",),
                 ssl=tls,
                 allow_redirects=False,
                 middlewares=(partial(_send_once, config, progress),),
@@ -148,8 +149,9 @@ class HttpSender:
                         _log_response(dispatch, config, response)
                     assert progress.connection is not None, "the connector has noted it"
                     await read_body(response, progress.connection, keep_and_write, piece_bytes)
+                    refuse_login_page(config, request, response)
                     return status, body
-            request, note = follow_redirect(config, request, status, location)
+            request, note = follow_redirect(config, keep_cookies(request, response), status, location)
             write(format_note(note))
         raise ValueError(progress.describe_redirect_loop(_MAX_REQUESTS))
 

@@ -56,7 +56,7 @@ def verify(secret: str, seen: Call) -> None:
     ("method", "body", "content_type", "length"),
     [
         ("GET", "", None, None),
-        ("POST", "", "application/octet-stream", "0"),
+        ("POST", "", None, "0"),
         ("POST", "ä", "application/octet-stream", "2"),
         ("POST", "[1]", "application/json", "3"),
     ],

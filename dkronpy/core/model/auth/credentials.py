@@ -147,6 +147,8 @@ class UserRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The encrypted refresh token, if the provider has given one that outlasts a sign-out."""
     refused: bool = False
     """Whether the provider has refused that token."""
+    unanswered: bool = False
+    """Whether the answer to a refresh was lost. The provider may then have replaced the token by one that we lack."""
 
     @property
     def key(self) -> str:

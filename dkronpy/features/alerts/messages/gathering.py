@@ -257,4 +257,5 @@ def _success_before(state: JobState, outage: Outage) -> LastSuccess | None:
     if mark is None or mark.finished > outage.since:
         return None
     run_id, _, node = parse_execution_id(mark.id)
-    return LastSuccess(run_id, node, mark.started or 0, mark.finished)
+    # The failed run itself may have succeeded on another node.
+    return None if run_id == outage.run_id else LastSuccess(run_id, node, mark.started or 0, mark.finished)
