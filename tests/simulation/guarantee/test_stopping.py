@@ -237,7 +237,7 @@ def test_kills_and_disabling_at_random_moments(seed: int) -> None:
         world.full = {name for name in world.nodes if rng.random() < 0.2}
         job = world.store.jobs[rng.choice("ab")]
         keys = [each.key for run in world.store.runs.values() for each in run.unpack() if not each.state.is_final]
-        keys += [(*trigger, 0, "") for trigger in world.store.triggers]
+        keys += [ExecutionKey(*trigger, 0, "") for trigger in world.store.triggers]
         if (draw := rng.random()) < 0.05:
             world.put(replace(job, disabled=not job.disabled))
         elif draw < 0.1:
