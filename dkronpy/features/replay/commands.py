@@ -66,7 +66,7 @@ def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
     from dkronpy.core.values.times import parse_rfc3339
     from dkronpy.features.replay.findings import NEVER_CHECKED_TEXT
     from dkronpy.features.replay.period import replay
-    from dkronpy.features.replay.rules import Effect, check_documents
+    from dkronpy.features.replay.rules import ViolationEffect, check_documents
 
     with as_usage_error():
         start = parse_rfc3339(arguments.start)
@@ -94,7 +94,7 @@ def show_replay(context: CommandContext, arguments: Namespace) -> ExitCode:
         "violations": [violation._asdict() for violation in violations],
     }
     _print_result(context, result)
-    is_broken = any(violation.effect is Effect.BROKEN for violation in violations)
+    is_broken = any(violation.effect is ViolationEffect.BROKEN for violation in violations)
     return ExitCode.FAILED if findings.deviations or is_broken else ExitCode.OK
 
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from dkronpy.core.model.faults import ClusterCheck, Fault
 from dkronpy.features.feature import Feature, FeatureHost
-from dkronpy.features.replay.rules import Effect, RuleViolation, check_job, check_role, check_settings
+from dkronpy.features.replay.rules import RuleViolation, ViolationEffect, check_job, check_role, check_settings
 from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.util.periodic import run_periodically
 from dkronpy.util.plain_text import pluralize
@@ -78,7 +78,7 @@ class RulesFeature(Feature):
             for job in filter(None, map(mirror.definitions.get, names)):
                 if found := check_job(job):
                     self._has_found_job = True
-                    violations += [each for each in found if each.effect is Effect.BROKEN]
+                    violations += [each for each in found if each.effect is ViolationEffect.BROKEN]
             await asyncio.sleep(_BATCH_PAUSE_SECONDS)
         self._violations, self._checked_releases = sorted(violations), releases
 

@@ -20,7 +20,7 @@ from dkronpy.executors import found
 from dkronpy.features.replay.recording import StoredDocuments
 
 
-class Effect(StrEnum):
+class ViolationEffect(StrEnum):
     BROKEN = "broken"
     """It doesn't work as it is stored."""
     DISABLED = "disabled"
@@ -34,7 +34,7 @@ class RuleViolation(NamedTuple):
 
     kind: str
     name: str
-    effect: Effect
+    effect: ViolationEffect
     field: str
     problem: str
 
@@ -45,18 +45,18 @@ class RuleViolation(NamedTuple):
 def check_job(job: Job) -> list[RuleViolation]:
     """Return what keeps a job from firing, or fails each of its runs. The planner and the runner check the same."""
     problems = [*validate_timing(job)[1], *check_executor_config(job.executor, job.executor_config)]
-    effect = Effect.DISABLED if job.disabled else Effect.BROKEN
+    effect = ViolationEffect.DISABLED if job.disabled else ViolationEffect.BROKEN
     return [RuleViolation("job", job.name, effect, *problem) for problem in problems]
 
 
 def check_role(document: dict[str, Any]) -> list[RuleViolation]:
     errors = _errors_of(lambda: parse_role(document["name"], document))
-    return [RuleViolation("role", document["name"], Effect.BROKEN, *error) for error in errors]
+    return [RuleViolation("role", document["name"], ViolationEffect.BROKEN, *error) for error in errors]
 
 
 def check_settings(env: Mapping[str, str]) -> list[RuleViolation]:
     errors = _errors_of(lambda: parse_settings({"env": env}))
-    return [RuleViolation("settings", "", Effect.BROKEN, *error) for error in errors]
+    return [RuleViolation("settings", "", ViolationEffect.BROKEN, *error) for error in errors]
 
 
 def check_documents(stored: StoredDocuments, names: Sequence[str]) -> list[RuleViolation]:
@@ -84,7 +84,9 @@ def _check_job_document(document: dict[str, Any], variables: Collection[str]) ->
     known = ANY_NAMES._replace(variables=variables)
     errors = _errors_of(lambda: validate_job(document | {"processors": processors}, Dialect.OFFLINE, known, now=0))
     yield from (
-        RuleViolation("job", document["name"], Effect.REFUSED, *each) for each in errors if each[0] not in settled
+        RuleViolation("job", document["name"], ViolationEffect.REFUSED, *each)
+        for each in errors
+        if each[0] not in settled
     )
 
 
