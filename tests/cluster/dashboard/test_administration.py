@@ -71,7 +71,7 @@ def test_the_cluster_gets_a_variable_and_a_job_a_link(dashboard):
     browser.click("button", "Done")
     browser.find(".last-runs", "Succeeded")
     browser.click("summary", "More")
-    browser.click("button", "Delete its runs")
+    browser.click("button", "Clear its history")
     browser.click("dialog button", "Delete")
     browser.find(".last-runs", "No runs yet.")
     dashboard.delete("linked")

@@ -58,7 +58,7 @@ def add_chain(server: ClusterNode) -> None:
     start: dict[str, str] = {"schedule": "0 6 * * MON"}
     for step, (script, fields) in steps.items():
         job = {"name": f"payout-{step}", "chain": "payout", "owner": "Finance", "script": script, **start, **fields}
-        server.call("POST", "/v1/jobs", job)
+        server.call("POST", "/v1/jobs", {**job, "tags": {"server": "true:1"}})
         start = {"parent_job": f"payout-{step}"}
     server.call("POST", "/v1/jobs/payout-sum/run")
 
@@ -79,7 +79,7 @@ def test_take_pictures(shop: Dashboard, tmp_path: Path) -> None:
     add_chain(shop.server)
     shop.open("/chains/payout")
     browser.click("a", "Approve or reject")
-    take("chain-light", 760, "This run needs approval", "payouts.csv")
+    take("chain-light", 900, "This run needs approval", "payouts.csv")
     shop.open("/notifications")
     take("notifications-light", 760, "export-prices", "Weekly reboot")
     shop.open("/")

@@ -154,7 +154,7 @@ async def test_a_url_gets_secrets_and_no_answer_or_error_shows_them(agent: Agent
         False,
     )
     ended = await get("{{secret: db}}", "hunter2")
-    assert (ended.state, "no secret 'db'" in ended.error, "hunter2" in str(ended)) == (
+    assert (ended.state, "dkron secret set db" in ended.error, "hunter2" in str(ended)) == (
         ExecutionState.FAILED,
         True,
         False,

@@ -73,7 +73,7 @@ def test_the_form_warns_of_a_plain_password_and_keeps_it_without_showing_it(dash
     server.call("POST", "/v1/jobs", job)
     dashboard.open("/edit/query")
     browser.find("#field-executor_config-password-help", "Leave this as it is to keep it")
-    browser.find("#field-executor_config-password-warning", "dkron secret set query-password")
+    browser.find("#field-executor_config-password-warning", "as the secret query-password")
     assert browser.script("return document.querySelector('#field-executor_config-password').value") == HIDDEN_MARKER
     browser.fill("#field-executor_config-statement", "SELECT 2")
     browser.click("button", "Save…")
@@ -92,7 +92,7 @@ def test_the_form_warns_of_a_plain_password_and_keeps_it_without_showing_it(dash
     request = {"method": "GET", "url": "https://app:hunter2@example.com/"}
     server.call("PUT", "/v1/jobs/query", {**job, "executor": "http", "executor_config": request})
     dashboard.open("/edit/query")
-    browser.find("#field-executor_config-url-warning", "dkron secret set query-url")
+    browser.find("#field-executor_config-url-warning", "as the secret query-url")
 
 
 def test_the_form_sets_a_signing_secret_and_keeps_it_when_the_host_limit_changes(dashboard: Dashboard) -> None:

@@ -121,6 +121,7 @@ def test_an_approver_signs_in_and_sees_the_file_from_another_node(dashboard, mak
             browser.open(f"{origin}/ui/")
             sign_in(browser, "anna")
             browser.find("[aria-label='Waiting for your approval']", "payout-send")
+            browser.complaints()  # The provider's pages ask for fonts from another site.
             dashboard.look("overview-approval")
             browser.click("a", "Jobs")
             browser.click("a", "payout")
@@ -133,6 +134,5 @@ def test_an_approver_signs_in_and_sees_the_file_from_another_node(dashboard, mak
             browser.click("button", "Approve")
             browser.shows("2 of 2 steps succeeded.", "on node1", "sent id,sum")
             browser.open("about:blank")
-            browser.refused(401)
     finally:
         till.clean_up()

@@ -246,7 +246,7 @@ async def test_jobs_name_channels(node: ApiNode, api: TestClient) -> None:
 
 
 async def test_jobs_escalate_to_channels(api: TestClient) -> None:
-    for to, said in (("boss", "dkron channel set boss"), ("owner", "owner_email")):
+    for to, said in (("boss", "no channel 'boss'"), ("owner", "owner_email")):
         refused = await api.post("/v1/jobs", json=job(notify={"escalate": {"to": to}}))
         assert said in await problem(refused, 400, "notify.escalate.to.0")
     await put(api, "boss", 201, webhook=HOOK)

@@ -29,7 +29,7 @@ export function ChainRow({ job, history, box, shared }) {
   return html`<tr>
     ${box && html`<td class="box">${box}</td>`}
     <td class="first"><a class="name opens" href=${href(['chains', job.chain])}>${job.chain}</a>
-      <div class="muted small">chain${history && ` of ${counted(history.steps.length, 'step')}`}</div></td>
+      <div class="muted small nowrap">chain${history && ` of ${counted(history.steps.length, 'step')}`}</div></td>
     <td class="is">${history && html`<${Shown} ...${chainLook(job, history)} />`}
       ${outcome && html`<div class="muted small path">${remarksOn(outcome.steps)[0]}</div>`}</td>
     <td class="bars-cell"><${Strip} job=${job} ticks=${history?.runs.map((run) => tickOf(job.name, run))} /></td>

@@ -7,20 +7,20 @@ import { Icon } from './icons.js';
 import { Card } from './page.js';
 
 /**
- * @typedef {{ job_name: string, id: string, has_files: boolean, parents: { has_files: boolean }[] }} Execution
+ * @typedef {{ job_name: string, id: string, has_files: boolean, parents: object[] }} Execution
  * @typedef {{ job_name: string, execution_id: string, name: string, size: number, sha256: string }} RunFile
  */
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB'];
 
 /**
- * The user must be allowed to read the run's output. Without files, nothing is shown and nothing is requested.
+ * The user must be allowed to read the run's output. Without files, nothing is shown. A parent that has left none may still pass some on.
  * @param {{ run: Execution }} props
  */
 export function RunFiles({ run }) {
   return html`
     ${run.has_files && html`<${FileList} title="Files" run=${run} parents=${false} />`}
-    ${run.parents.some((one) => one.has_files) && html`<${FileList} title="Files from its parents" run=${run} parents />`}`;
+    ${run.parents.length > 0 && html`<${FileList} title="Files from its parents" run=${run} parents />`}`;
 }
 
 /** @param {{ title: string, run: Execution, parents: boolean }} props */

@@ -44,7 +44,7 @@ export function ChainGraph({ steps, layout, chosen, onChoose }) {
 function StepLabel({ step }) {
   const run = mainRun(step);
   const execution = mainExecution(step);
-  const line = execution ? reasonOf(execution) || execution.last_line || exitOf(execution) : detailOf(step);
+  const line = step.state === 'approval' ? '' : execution ? reasonOf(execution) || execution.last_line || exitOf(execution) : detailOf(step);
   return html`
     <strong class="one-line" dir="auto" title=${step.job_name}>${step.job_name}</strong>
     <${Shown} ...${lookOf(step)} />

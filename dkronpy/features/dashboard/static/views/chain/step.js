@@ -68,7 +68,7 @@ export function ChosenStep({ step, steps, onChange }) {
 function factsOf(step, execution) {
   const parents = Object.entries(step.parents).map(([parent, on]) => parent + CONDITIONS[on]);
   const place = parents.length ? `After ${parents.length > MAX_NAMED_PARENTS ? `${parents.length} steps` : parents.join(', ')}` : 'First step';
-  if (!execution) return place;
+  if (!execution || awaitsApproval(execution)) return place;
   const started = execution.started_at && `${timeOf(execution)} on ${execution.node_name}`;
   return [place, started, reasonOf(execution), exitOf(execution)].filter(Boolean).join(' · ');
 }

@@ -134,7 +134,7 @@ function Actions({ job, allows, changed }) {
       <a href=${href(['new'], { from: job.name })}><${Icon} name="copy" />Clone</a>
       ${allows('edit') && html`<button type="button" onClick=${() => setQuery({ dialog: 'rename' })}><${Icon} name="pencil" />Rename…</button>`}
       ${allows('edit') && startsHere(job) && html`<button type="button" onClick=${() => setQuery({ dialog: 'link' })}><${Icon} name="link" />Make a link that runs it…</button>`}
-      ${allows('edit') && html`<button type="button" onClick=${() => clearHistory(job).then(changed)}><${Icon} name="cross" />Delete its runs…</button>`}
+      ${allows('edit') && html`<button type="button" onClick=${() => clearHistory(job).then(changed)}><${Icon} name="cross" />Clear its history…</button>`}
       ${allows('edit') && html`<button type="button" class="tone-bad" onClick=${remove}><${Icon} name="trash" />Delete…</button>`}
     <//>`}
     ${route.value.query.dialog === 'link' && allows('edit') && html`<${LinkDialog} job=${job} onClose=${() => openDialog(false)} />`}

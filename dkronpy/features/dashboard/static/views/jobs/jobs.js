@@ -16,7 +16,7 @@ const empty = computed(() => overview.value?.jobs.total === 0);
 export function Jobs() {
   const filters = filtersOf(route.value.query);
   const [shown, setShown] = useState(false);
-  const deleted = html`<a class="button plain" href=${href(['deleted'])}><${Icon} name="trash" />Deleted jobs</a>`;
+  const deleted = html`<a class="button plain" href=${href(['deleted'])}><${Icon} name="trash" /><span class="roomy">Deleted jobs</span></a>`;
   if (empty.value && !Object.keys(filters).length) {
     return html`<${Heading} title="Jobs">${deleted}${may('edit') && html`<a class="button" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}<//><${FirstJob} />`;
   }

@@ -32,7 +32,7 @@ function Row({ request: { job_name: job, run_id: run, scheduled_time: time, expi
   return html`<li>
     <${ProblemState} problem="approval" />
     <span class="what"><a class="opens" href=${page}>${job}</a><span class="cause">for ${when(time, job)}, started ${TRIGGERS[trigger]}${trigger === 'manual' && byPerson(author)}</span></span>
-    <span class="since" title=${fullTime(expires, job)}>missed ${relative(expires)}</span>
+    <span class="since" title=${fullTime(expires, job)}>expires ${relative(expires)}</span>
     <span class="buttons"><a class="button" aria-label="Approve or reject ${job}" href=${page}>Approve or reject…</a></span>
   </li>`;
 }
