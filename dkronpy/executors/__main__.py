@@ -64,7 +64,9 @@ def _create_executor(dispatch: Dispatch) -> AnyExecutor:
     # These come last, because an SSH server only takes the first 128 variables.
     env |= {name: value for name, value in dispatch.chain_env.items() if name not in env}
     run_id = execution_id(dispatch.run_id, dispatch.attempt, dispatch.node)
-    return executor(options, Context(dispatch.job, run_id, dispatch.node, env, overrides, values.variables))
+    return executor(
+        options, Context(dispatch.job, run_id, dispatch.node, env, overrides, values.variables, values.types)
+    )
 
 
 def _map_texts(value: object, option: str, fill: Callable[[str, str], str]) -> object:

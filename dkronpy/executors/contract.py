@@ -34,6 +34,8 @@ class Context(NamedTuple):
     """The variables in `env` that were given when the run was triggered."""
     variables: Mapping[str, str] = {}
     """What `{{var: NAME}}` stands for. The options already have these values."""
+    types: Mapping[str, str] = {}
+    """The declared types of the job's parameters, such as `integer`."""
 
 
 def missing_package(module: str, extra: str) -> str:

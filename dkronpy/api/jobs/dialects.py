@@ -39,13 +39,13 @@ class Dialect(Enum):
 def is_short(data: dict[str, Any]) -> bool:
     """Whether the top level says what to run. Programs for Dkron 0 may send a `command` beside `executor_config`."""
     config = object_or_empty(data.get("executor_config"))
-    return any(data.get(option) and option not in config for option in ("command", "url"))
+    return any(data.get(option) and option not in config for option in ("command", "url", "script"))
 
 
 def translate(data: dict[str, Any], dialect: Dialect) -> tuple[dict[str, Any], Notes]:
     """Return a job's JSON object in the long form, and what is ignored for Dkron's sake. Raises SpecError."""
     ignored = [option for option in OPTIONS if option in data] if dialect in (Dialect.DKRON, Dialect.BACKUP) else ()
-    if not ignored or is_short(data) or data.get("script"):
+    if not ignored or is_short(data):
         return to_long_form(data), []
     notes = [(option, f"is ignored, as in Dkron: write executor_config.{option}") for option in ignored]
     return to_long_form({field: value for field, value in data.items() if field not in ignored}), notes

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from collections import ChainMap
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any, Final, cast
 
@@ -18,7 +19,8 @@ from dkronpy.api.base.requests import BULK_THREAD, decode_bulk, read_body
 from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import validation
-from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.dialects import Dialect, is_short
+from dkronpy.api.jobs.placement import with_default_nodes
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.backup_fields import BackupSet, parse_counters
 from dkronpy.core.model.job import Job, count_dependents
@@ -64,7 +66,11 @@ class JobBackup:
         given = item
         if isinstance(item, dict) and "catchup" not in item:  # Only dkronpy writes that field.
             item = amend_command(item, notes, stored=True)
-        job = validation.validate_job(item, Dialect.BACKUP, self._known, now=0, old=old)
+        if isinstance(item, dict) and is_short(item):  # No backup has that form, so a person has written it.
+            job = validation.validate_job(item, Dialect.OWN, self._known, now=0, old=old)
+            job = with_default_nodes(job, old, ChainMap(self.jobs, mirror.definitions))
+        else:
+            job = validation.validate_job(item, Dialect.BACKUP, self._known, now=0, old=old)
         counters = parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])

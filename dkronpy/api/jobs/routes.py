@@ -132,8 +132,8 @@ class JobRoutes(ContextResource, tag="jobs"):
     @_edit_route("POST /v1/jobs", status=201, replay=partial(_replay_write, status=201))
     async def create_job(self, request: Request, body: _WholeJob, take: TakeFlag, run: _RunOnCreate) -> _StoredJob:
         """Create or replace a job. A replaced job keeps its counters and dependents. A job in the short form, with
-        `command` or `url` at the top level, means what it does in a file. Any other job means what it does in Dkron:
-        `every_node` is true by default, and a job without an executor is stored with a warning.
+        `command`, `script` or `url` at the top level, means what it does in a file. Any other job means what it does in
+        Dkron: `every_node` is true by default, and a job without an executor is stored with a warning.
 
         Invalid values that Dkron accepts, such as null for an option, are ignored or corrected, and listed in
         `warnings`. With `If-Match` or `If-None-Match`, they are errors. The same applies to PUT and PATCH.

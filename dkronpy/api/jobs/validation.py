@@ -14,7 +14,12 @@ from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mis
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 from dkronpy.core.model.job import Job, parse_job
-from dkronpy.core.model.job_variables import find_shell_references, find_variable_errors, with_env_placeholders
+from dkronpy.core.model.job_variables import (
+    find_shell_references,
+    find_variable_errors,
+    with_body_placeholders,
+    with_env_placeholders,
+)
 from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
 from dkronpy.core.model.references import may_have_references
@@ -105,7 +110,8 @@ def _check(
             return
         yield from _timing_errors(job, old, dialect, now, unreadable)
         yield from find_unknown_names(job, old, known)
-        if dialect is not Dialect.BACKUP:
+        has_invalid_parameters = data.get("parameters") and not job.parameters  # They have their own errors.
+        if dialect is not Dialect.BACKUP and not has_invalid_parameters:
             yield from _variable_errors(job, old, dialect, known)
         if job.processors and dialect is not Dialect.BACKUP:
             yield from _processor_errors(job, old, only_packages=amended)
@@ -131,12 +137,13 @@ def _check(
 
 def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
     """Write into a job what its texts mean here, but not in other schedulers. Texts that `old` has stay as they are."""
-    if not any("\n" in text or "$" in text for text in job.executor_config.values()):
+    if not any("\n" in text or "$" in text or '"var"' in text for text in job.executor_config.values()):
         return job
     config = with_stop_line(job.executor, job.executor_config, old.executor_config if old else {}, job.intended)
     if config is not job.executor_config:
         job = msgspec.structs.replace(job, executor_config=config)
-    return with_env_placeholders(job, old, known.variables or ())
+    cluster = known.variables or ()
+    return with_body_placeholders(with_env_placeholders(job, old, cluster), old, cluster)
 
 
 def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNames) -> executors.Problems:
@@ -151,7 +158,7 @@ def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNa
         return []
     errors = find(job)
     kept = find(old) if errors and old is not None else []
-    return [error for error in errors if error not in kept]
+    return [error for error in dict.fromkeys(errors) if error not in kept]
 
 
 def has_shadow_field(data: object) -> bool:

@@ -23,6 +23,7 @@ from dkronpy.core.values.placeholders import (
     placeholder,
 )
 
+_VARIABLE_OBJECT_PATTERN: Final = re.compile(r'\{"var":"(\w+)"\}')
 _SHELL_REFERENCE_PATTERN: Final = re.compile(r"\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))", re.ASCII)
 
 
@@ -59,6 +60,22 @@ def with_env_placeholders(job: Job, old: Job | None, cluster: Container[str]) ->
     return msgspec.structs.replace(
         job, executor_config=job.executor_config | {"env": msgspec.json.encode(env).decode()}
     )
+
+
+def with_body_placeholders(job: Job, old: Job | None, cluster: Container[str]) -> Job:
+    """Return a job with a placeholder for each `{var: NAME}` in a body that was written as an object, if the job knows
+    that name. Other such objects are the receiver's business."""
+
+    def convert(match: re.Match[str]) -> str:
+        return placeholder("var", match[1]) if match[1] in cluster or is_run_variable(job, match[1]) else match[0]
+
+    bodies = {
+        option: _VARIABLE_OBJECT_PATTERN.sub(convert, text)
+        for option, text in job.executor_config.items()
+        if option in ("body", "message", "message.body") and f"executor_config.{option}" not in job.intended
+        if old is None or old.executor_config.get(option) != text
+    }
+    return msgspec.structs.replace(job, executor_config=job.executor_config | bodies)
 
 
 def _read_env(job: Job) -> dict[str, str]:

@@ -158,6 +158,15 @@ def build_trigger_env(
     return run_env
 
 
+def describe_outdated_values(parameters: Sequence[Parameter], env: Mapping[str, str]) -> str:
+    """Return why a run's variables no longer fit the parameters, which were edited while it waited, or else ""."""
+    try:
+        build_trigger_env(parameters, {each.name: env[each.name] for each in parameters if each.name in env}, {})
+    except SpecError as error:
+        return f"the job's parameters have changed, and now {error}: start a new run"
+    return ""
+
+
 def find_parameter_problems(
     parameters: Sequence[Parameter], *, needs_defaults: bool, schedule_envs: Sequence[Mapping[str, str]]
 ) -> list[tuple[str, str]]:
@@ -226,11 +235,11 @@ def _convert_boolean(value: object) -> str:
 
 def _convert_date(value: object) -> str:
     if value in ("today", "yesterday"):
-        raise ValueError(f"can only be {value} when you start a run: write a date, or use the variable SCHEDULE_DATE")
+        raise ValueError(f"can only be {value} when you start a run: write a date. A job's own day is SCHEDULE_DATE")
     try:
         return parse_date(value if isinstance(value, str) else "").isoformat()
     except ValueError:
-        raise ValueError(f"must be a date, such as 2027-01-31, not {_describe(value)}") from None
+        raise ValueError(f"must be a date such as 2027-01-31, today or yesterday, not {_describe(value)}") from None
 
 
 def _describe(value: object) -> str:

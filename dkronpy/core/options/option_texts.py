@@ -111,8 +111,9 @@ def _convert_command(value: Any) -> Any:
     if words and isinstance(words[0], str) and words[0][:1] != "/" and len(words[0].split()) > 1:
         fix = "write each word as an item, or several commands as lines of a text"
         raise ValueError(f"{words[0][:80]!r} is not a program: {fix}")
-    if not all(isinstance(word, str) for word in words):
-        return value
+    for number, word in enumerate(words, 1):
+        if not isinstance(word, str):
+            raise ValueError(f"item {number} must be a string, not {describe_type(word)}: put it in quotes")
     if operators := find_operator_items(words):
         raise ValueError(describe_shell_syntax(operators, LIST_FIX))
     return shlex.join(words)

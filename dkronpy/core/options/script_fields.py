@@ -35,12 +35,9 @@ def to_long_patch(patch: dict[str, Any], executor: str) -> dict[str, Any]:
     config = patch.get("executor_config") or {}
     if isinstance(config, dict) and (twice := next((name for name in OPTIONS if name in patch and name in config), "")):
         raise SpecError([(twice, f"is also set as executor_config.{twice}: keep one of them")])
-    if (
-        patch.get("executor", executor) == "shell"
-        and isinstance(patch.get("command"), str)
-        and isinstance(config, dict)
-    ):
-        patch = {**patch, "executor_config": {"shell": True, **config}}
+    command = patch.get("command")
+    if patch.get("executor", executor) == "shell" and command and isinstance(config, dict):
+        patch = {**patch, "executor_config": {"shell": isinstance(command, str) or None, **config}}
     return _nest(patch, ALL_OPTIONS)
 
 

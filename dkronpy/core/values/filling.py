@@ -6,6 +6,7 @@ other variables are *inputs*: whoever starts a run, or a parent's output, decide
 import html
 import re
 from collections.abc import Callable, Container, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 from urllib.parse import quote, quote_plus
 
@@ -18,6 +19,8 @@ type Escape = Callable[[str], str]
 _JSON_STRING_PATTERN: Final = re.compile(r'("(?:[^"\\]|\\.)*+"?)')
 _JSON_START_PATTERN: Final = re.compile(r'[\s\[]*+\{\s*+"')
 _JSON_LITERAL_PATTERN: Final = re.compile(r"true|false|null|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
+_NUMBER_PATTERN: Final = re.compile(r"(?:\+|(-))?([0-9]*)(\.[0-9]*)?([eE][+-]?[0-9]+)?")
+"""A parameter may be `08` or `.5`, which JSON doesn't allow."""
 _FORM_VALUE_PATTERN: Final = re.compile(r"(=[^&]*)")
 _FORM_TYPE: Final = "application/x-www-form-urlencoded"
 _SERVER_PATTERN: Final = re.compile(r"(?:[^/?#]*://)?(?:[^/?#]*@)?(?P<host>[^/?#&]*)")
@@ -31,6 +34,8 @@ class Values(NamedTuple):
     variables: Mapping[str, str] = {}
     settings: Container[str] = ()
     files: Mapping[str, str] = {}
+    types: Mapping[str, str] = {}
+    """The declared types of parameters, such as `integer`."""
 
     def fill(self, text: str, escape: Escape = str, escape_input: Escape | None = None) -> str:
         """Return the text with its values, in one pass, so that a placeholder in a value stays text. `escape_input`
@@ -66,16 +71,14 @@ def fill_body(text: str, values: Values, content_type: str = "") -> str:
         return values.fill(text)
     sample = without_placeholders(text, "1").strip()
     if (sample[:1] in '{["' and _is_json(sample)) or _JSON_START_PATTERN.match(sample):  # also one object per line
-        pattern, escape, escape_bare_input = _JSON_STRING_PATTERN, escape_for_json, _as_json_value
+        pattern, escape, fill_rest = _JSON_STRING_PATTERN, escape_for_json, partial(_fill_outside_strings, values)
     elif is_form(content_type):
-        pattern, escape, escape_bare_input = _FORM_VALUE_PATTERN, quote_plus, quote_plus
+        pattern, escape, fill_rest = _FORM_VALUE_PATTERN, quote_plus, partial(values.fill, escape_input=quote_plus)
     else:
         is_xml = "xml" in content_type.lower() or sample.startswith("<?xml")
         return values.fill(text, escape_input=html.escape if is_xml else str)
     parts = enumerate(pattern.split(text))  # The pattern's matches are at the odd indexes.
-    return "".join(
-        values.fill(part, escape) if n % 2 else values.fill(part, str, escape_bare_input) for n, part in parts
-    )
+    return "".join(values.fill(part, escape) if n % 2 else fill_rest(part) for n, part in parts)
 
 
 def is_form(content_type: str) -> bool:
@@ -133,8 +136,19 @@ def escape_for_json(text: str) -> str:
     return msgspec.json.encode(text).decode()[1:-1]
 
 
-def _as_json_value(text: str) -> str:
-    return text if _JSON_LITERAL_PATTERN.fullmatch(text) else f'"{escape_for_json(text)}"'
+def _fill_outside_strings(values: Values, text: str) -> str:
+    def resolve(match: re.Match[str]) -> str:
+        return values.resolve(match, str, partial(_as_json_value, values.types.get(match["var"], "")))
+
+    return PLACEHOLDER_PATTERN.sub(resolve, text)
+
+
+def _as_json_value(type: str, text: str) -> str:
+    if type in ("integer", "number") and (number := _NUMBER_PATTERN.fullmatch(text)):
+        sign, whole, fraction, exponent = number.groups("")
+        return f"{sign}{whole.lstrip('0') or 0}{fraction.removesuffix('.')}{exponent}"
+    is_literal = type != "string" and _JSON_LITERAL_PATTERN.fullmatch(text)
+    return text if is_literal else f'"{escape_for_json(text)}"'
 
 
 def _is_json(text: str) -> bool:

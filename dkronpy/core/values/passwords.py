@@ -51,7 +51,7 @@ _KEY_NAME_PATTERN: Final = re.compile(
 _KEY_VALUE_PATTERN: Final = re.compile(r"(?![~.]*/[\w./@-]*$).{12,}", re.DOTALL)
 """Shorter values are names, such as that of a column. A path says where the key is."""
 _WEBHOOK_PATTERN: Final = re.compile(
-    r"(?i)https?://(?:hooks?\.|hc-ping\.|[\w.-]*webhook|\S*/(?:web)?hooks?/\S|\w{16,}@)"
+    r"(?i)https?://(?:hooks?\.|hc-ping\.|[\w.-]*webhook|\S*/(?:web)?hooks?/\S|[\w-]+@)"
 )
 """A URL that lets anybody post, or has a key as its login."""
 
@@ -81,7 +81,9 @@ def list_passwords(variables: Mapping[str, str]) -> list[str]:
         is_named = is_secret_name(name) and not _SWITCH_PATTERN.fullmatch(value)
         is_key = has_private_key(value) or (_KEY_NAME_PATTERN.search(name) and _KEY_VALUE_PATTERN.fullmatch(value))
         is_webhook = _WEBHOOK_PATTERN.match(value) or ("hook" in name.lower() and value.startswith("http"))
-        if is_named or is_key or is_webhook or (not logins and contains_password(value)):
+        if value.startswith(("Bearer ", "Basic ")):
+            passwords.append(value.partition(" ")[2])
+        elif is_named or is_key or is_webhook or (not logins and contains_password(value)):
             passwords.append(value)
         passwords += logins
     return [password for password in passwords if password]

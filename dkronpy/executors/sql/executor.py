@@ -304,7 +304,7 @@ class Sql(Executor[SqlOptions]):
         if name in _DRIVER_PACKAGES and (missing := missing_package(_DRIVER_PACKAGES[name], name)):
             raise Failed(missing)
         try:
-            statement = self.options.split_statement().bind(self.context.variables)
+            statement = self.options.split_statement().bind(self.context.variables, self.context.types)
         except ValueError as error:
             raise Failed(str(error)) from error
         transaction: SqlTransaction

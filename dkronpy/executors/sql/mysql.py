@@ -129,7 +129,9 @@ class _MysqlTransaction(SqlTransaction):
         names = [f"@dkron_{index}" for index in range(len(statement.parameters))]
         async with self._connection.cursor() as cursor:
             for name, parameter in zip(names, statement.parameters, strict=True):
-                await cursor.execute(f"SET {name} = %s", (parameter.value,))
+                # MySQL converts a text with a fraction itself, without the loss of a float.
+                value = parameter.value if parameter.type == "number" else parameter.typed_value
+                await cursor.execute(f"SET {name} = %s", (value,))
             await cursor.execute("PREPARE dkron FROM %s", (statement.render(),))
         return f"EXECUTE dkron USING {', '.join(names)}"
 

@@ -113,7 +113,9 @@ class _PostgresTransaction(SqlTransaction):
 
     async def _render(self, statement: Statement) -> str:
         """Return SQL whose parameters are texts, which the server converts to the types that it expects there."""
-        sql = statement.render(lambda index: f"${index + 1}")
+        # Beside a whole number, the server would expect another one.
+        casts = ["::numeric" if each.type == "number" and not each.is_quoted else "" for each in statement.parameters]
+        sql = statement.render(lambda index: f"${index + 1}{casts[index]}")
         if not statement.parameters:
             return sql
         ids = ",".join(str(type.oid) for type in (await self._connection.prepare(sql, name="")).get_parameters())

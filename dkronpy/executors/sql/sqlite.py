@@ -48,10 +48,11 @@ def _open(name: str) -> sqlite3.Connection:
 
 
 def _to_value(parameter: SqlParameter) -> str | float:
-    """Return a number for an unquoted parameter that reads back the same. To SQLite, any text is more than a number."""
+    """Return a number for a value without a type that reads back the same. To SQLite, any text is more than a
+    number."""
     text = parameter.value
-    if parameter.is_quoted or len(text) > _MAX_NUMBER_CHARS or not _NUMBER_PATTERN.fullmatch(text):
-        return text
+    if parameter.type or parameter.is_quoted or len(text) > _MAX_NUMBER_CHARS or not _NUMBER_PATTERN.fullmatch(text):
+        return parameter.typed_value
     return float(text) if "." in text else int(text)
 
 

@@ -18,6 +18,19 @@ class SqlParameter(NamedTuple):
     is_quoted: bool
     """Whether the placeholder was a whole literal: `'{{var: NAME}}'`."""
     value: str = ""
+    type: str = ""
+    """The type that the job declares, if any."""
+
+    @property
+    def typed_value(self) -> str | float:
+        """The value for a database that doesn't convert texts. SQLite and MySQL would read the text `true` as 0."""
+        if self.is_quoted or self.type not in ("boolean", "integer", "number"):
+            return self.value
+        if self.type == "boolean":
+            return int(self.value == "true")
+        if self.type == "integer":
+            return number if abs(number := int(self.value)) < 1 << 63 else self.value
+        return float(self.value)
 
 
 class Statement(NamedTuple):
@@ -30,11 +43,12 @@ class Statement(NamedTuple):
         """Return the SQL, with `mark(index)` for each parameter."""
         return self.parts[0] + "".join(mark(index) + part for index, part in enumerate(self.parts[1:]))
 
-    def bind(self, variables: Mapping[str, str]) -> Statement:
+    def bind(self, variables: Mapping[str, str], types: Mapping[str, str]) -> Statement:
         """Raises ValueError."""
         if missing := next((each.name for each in self.parameters if each.name not in variables), ""):
             raise ValueError(f"statement: {placeholder('var', missing)} has no value in this run")
-        return self._replace(parameters=[each._replace(value=variables[each.name]) for each in self.parameters])
+        bound = [each._replace(value=variables[each.name], type=types.get(each.name, "")) for each in self.parameters]
+        return self._replace(parameters=bound)
 
 
 def split_statement(sql: str, *, is_mysql: bool) -> Statement:

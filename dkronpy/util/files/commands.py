@@ -13,6 +13,8 @@ _TRAILING_COMMENT_PATTERN: Final = re.compile(r"[ \t]++#(\S?)")
 _SHELL_COMMENT_PATTERN: Final = re.compile(r"(?<!\S)#")
 _SQL_COMMENT_PATTERN: Final = re.compile(r"--")
 _GOES_ON_PATTERN: Final = re.compile(r"(?:[\\|&;{(]|\b(?:do|then|else|in))$")
+_ESCAPED_CONTROL_PATTERN: Final = re.compile("[\a\b\f\v]")
+_FULL_LINE_CHARS: Final = 60
 _LITERAL_FIX: Final = "write | instead of >, and \\ at the end of each line that goes on"
 
 
@@ -30,14 +32,41 @@ def find_change(key: str, event: yaml.ScalarEvent, text: str, *, is_for_shell: b
     start, end = event.start_mark, event.end_mark
     assert start is not None
     assert end is not None
-    if not event.style and (comment := _TRAILING_COMMENT_PATTERN.match(text, end.index)):
-        is_in_quotes = re.search("['\"]", _mask_quotes(event.value)) is not None
-        if event.value and (comment[1] not in ("", "#") or is_in_quotes):
-            return f"YAML drops the rest of the {key} from # on: put it in quotes, or a blank after the # of a comment"
+    if problem := find_cut(key, event, text):
+        return problem
+    if event.style == '"' and _ESCAPED_CONTROL_PATTERN.search(event.value):
+        return (
+            f"YAML reads \\b, \\a, \\f or \\v in double quotes as a control character: put the {key} in single quotes"
+        )
+    if not event.style and start.line != end.line and _lacks_bar(text, start.index, end.index):
+        return f"YAML joins these lines into one: write | after {key}: to keep them apart, or > to join them"
     if event.style in ("|", '"') or start.line == end.line:
         return ""
     lines = text[start.index : end.index].split("\n")[event.style == ">" :]
     return _find_joined_lines(key, lines, event.value) or (_find_kept_break(key, event.value) if is_for_shell else "")
+
+
+def find_cut(key: str, event: yaml.ScalarEvent, text: str) -> str:
+    """Return the problem if a # ends a value without quotes, and doesn't look like a comment, or else ""."""
+    assert event.end_mark is not None
+    comment = None if event.style else _TRAILING_COMMENT_PATTERN.match(text, event.end_mark.index)
+    if comment and (
+        comment[1] not in ("", "#") or (key in COMMAND_KEYS and re.search("['\"]", _mask_quotes(event.value)))
+    ):
+        return f"YAML drops the rest of {key} from # on: put it in quotes, or a blank after the # of a comment"
+    return ""
+
+
+def _lacks_bar(text: str, start: int, end: int) -> bool:
+    """Whether lines stand below their key as after a |. Programs that write YAML only break lines that are full."""
+    if text[text.rfind("\n", 0, start) + 1 : start].strip():
+        return False
+    lines = [line.strip() for line in text[start:end].split("\n") if line.strip()]
+    return any(
+        len(line) + len(following.split()[0]) < _FULL_LINE_CHARS
+        and not (_GOES_ON_PATTERN.search(line) or following[0] in "-|&>")
+        for line, following in pairwise(lines)
+    )
 
 
 def _find_joined_lines(key: str, written: list[str], value: str) -> str:

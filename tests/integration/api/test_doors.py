@@ -40,7 +40,7 @@ TABLE = {
         everywhere({"executor": "http", "executor_config": {"url": "http://a/", "method": "POST", "body": '{"n":1}'}}),
     ),
     "short script": ({"script": "date\n", "cwd": "/srv"}, everywhere(shell(script="date\n", cwd="/srv"))),
-    "short form's nodes": ({"command": "date"}, everywhere({"every_node": False}) | {"restore": {"every_node": True}}),
+    "short form's nodes": ({"script": "date\n"}, everywhere({"every_node": False})),
     "long form's nodes": (shell(command="date"), split({"every_node": False}, {"every_node": True})),
     "command in both places": (
         {"command": "a", **shell(command="b")},
@@ -52,7 +52,7 @@ TABLE = {
     ),
     "several short lines": (
         {"command": "a\nb"},
-        everywhere(shell(command="set -e\na\nb", shell="true")) | {"restore": shell(command="a\nb", shell="true")},
+        everywhere(shell(command="set -e\na\nb", shell="true")),
     ),
     "variable for a shell": (
         {"executor": "http", "executor_config": {"method": "GET", "url": "http://a/$RUN_ID"}},
@@ -69,8 +69,8 @@ TABLE = {
         everywhere(shell(command="a")) | {"apply": REFUSED, "create": REFUSED},
     ),
     "unknown calendar": ({"command": "a", "calendars": ["none"]}, everywhere(REFUSED)),
-    "unknown role": ({"command": "a", "approval": "none"}, split(REFUSED, REFUSED, restore={})),
-    "unknown group": ({"command": "a", "concurrency_groups": ["none"]}, split(REFUSED, REFUSED, restore={})),
+    "unknown role": ({**shell(command="a"), "approval": "none"}, split(REFUSED, REFUSED, restore={})),
+    "unknown group": ({**shell(command="a"), "concurrency_groups": ["none"]}, split(REFUSED, REFUSED, restore={})),
     "unknown secret": ({"command": "a", "env": {"A": {"secret": "none"}}}, split(REFUSED, REFUSED, restore={})),
 }
 

@@ -222,3 +222,18 @@ def test_an_input_is_one_word_where_punctuation_has_a_meaning():
     assert fill_option(docker, {}, "command", "--to={{var:A}}", values) == "--to=5000/evil"
     with pytest.raises(ValueError, match="one word"):
         fill_option(docker, {}, "image", "app:{{var: A}}", values)
+
+
+def test_a_declared_type_decides_the_type_in_json():
+    given = {"I": ("08", "integer"), "N": ("-.50", "number"), "S": ("123", "string"), "B": ("true", "boolean")}
+    variables, types = ({name: pair[index] for name, pair in given.items()} for index in (0, 1))
+    body = [{"var": name} for name in (*given, "other")]
+    job = save(url="http://a/", body=body, parameters=[{"name": name, "type": type} for name, type in types.items()])
+    filled = fill_body(job.executor_config["body"], Values({}, variables, types=types))
+    assert filled == '[8,-0.50,"123",true,{"var":"other"}]'
+
+
+def test_an_invalid_parameter_is_the_only_error():
+    with pytest.raises(SpecError) as refusal:
+        save(url="http://a/{{var: ID}}", parameters=[{"name": "ID", "type": "date", "default": "soon"}])
+    assert [field for field, _ in refusal.value.errors] == ["parameters.0.default"]

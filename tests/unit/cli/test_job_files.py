@@ -30,6 +30,10 @@ def read(request, tmp_path):
     [
         ("command: ! grep -q ERROR log", "put the command in quotes"),
         ("command: notify #ops", "in quotes"),
+        ("command: a\nenv:\n  PW: abc #def", "in quotes"),
+        ("command: a\nenv:\n  COLOR: #ff0000", "in quotes"),
+        ("command:\n  cd /tmp\n  touch a", "write |"),
+        (r'command: "grep \bfoo"', "single quotes"),
         ('command: notify "build # 5"', "in quotes"),
         ("command:\n  - notify\n  - to #ops", "in quotes"),
         ("command: >\n  # keep a copy\n  cp a b", "write | instead"),
@@ -50,6 +54,7 @@ def test_a_command_that_yaml_changes_is_refused(read, text, fix):
     ("text", "command"),
     [
         ("command: make  # it's nightly", "make"),
+        ("command:\n  rsync a b\n  --delete", "rsync a b --delete"),
         ("command: '! grep a #b'", "! grep a #b"),
         ("command: >-\n  rsync a\n  'b # c' d\n  --delete # last", "rsync a 'b # c' d --delete # last"),
         ("command: >-\n  a &&\n    b \\\n    -c", "set -e\na &&\n  b \\\n  -c"),

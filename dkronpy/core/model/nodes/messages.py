@@ -48,6 +48,8 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
     """Whether the job must wait if it prints faster than the history stores. Otherwise the node drops older output."""
     parent_files: tuple[tuple[str, Archive], ...] = ()
     """The files that the node has to fetch first, each with the name of the parent."""
+    types: dict[str, str] = {}
+    """The types of the job's parameters, which decide how JSON and SQL get their values."""
 
     @property
     def key(self) -> ExecutionKey:
@@ -57,7 +59,8 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
     def values(self) -> Values:
         """What the placeholders in `config` stand for. An automatic variable that doesn't apply to the run is empty."""
         variables = {**dict.fromkeys(AUTOMATIC_VARIABLES, ""), **self.chain_env, **self.env, **self.overrides}
-        return Values(self.secrets, variables, self.env.keys() - AUTOMATIC_VARIABLES - self.overrides.keys())
+        settings = self.env.keys() - AUTOMATIC_VARIABLES - self.overrides.keys()
+        return Values(self.secrets, variables, settings, types=self.types)
 
     @property
     def secret_names(self) -> set[str]:
