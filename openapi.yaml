@@ -1739,8 +1739,8 @@ paths:
       operationId: createJob
       x-needs: edit
       tags: [jobs]
-      summary: 'Create or replace a job. A replaced job keeps its counters and dependents. A job in the short form, with `command` or
-        `url` at the top level, means what it does in a file. Any other job means what it does in Dkron: `every_node` is true by default,
+      summary: 'Create or replace a job. A replaced job keeps its counters and dependents. A job in the short form, with `command`, `script`
+        or `url` at the top level, means what it does in a file. Any other job means what it does in Dkron: `every_node` is true by default,
         and a job without an executor is stored with a warning.'
       description: 'Invalid values that Dkron accepts, such as null for an option, are ignored or corrected, and listed in `warnings`.
         With `If-Match` or `If-None-Match`, they are errors. The same applies to PUT and PATCH.

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple, cast
 
 import yaml
 
-from dkronpy.util.files.commands import COMMAND_KEYS, find_change, has_shell
+from dkronpy.util.files.commands import COMMAND_KEYS, find_change, find_cut, has_shell
 from dkronpy.util.files.mistakes import explain_json_error, explain_yaml_error
 from dkronpy.util.files.text import FormatError
 
@@ -289,6 +289,8 @@ class _YamlBuilder:
             value = self._build_value(value_event, depth, key)
             if key in COMMAND_KEYS and parent_key not in _DATA_KEYS:
                 commands.append((key, value_event))
+            elif self._job_file and parent_key in ("env", "headers") and type(value_event) is yaml.ScalarEvent:
+                self._check_variable(key, value_event)
             if key == "<<" and is_scalar and event.implicit[0]:
                 parts: list[Any] = value if isinstance(value, list) else [value]
                 if not all(isinstance(part, dict) for part in parts):
@@ -307,6 +309,10 @@ class _YamlBuilder:
     def _check_command(self, key: str, event: Any, *, is_for_shell: bool) -> None:
         is_checked = self._job_file and type(event) is yaml.ScalarEvent
         if is_checked and (problem := find_change(key, event, self._job_file, is_for_shell=is_for_shell)):
+            raise _error_at(event, problem)
+
+    def _check_variable(self, key: str, event: Any) -> None:
+        if problem := find_cut(key, event, self._job_file):
             raise _error_at(event, problem)
 
     def _resolve_alias(self, event: Any) -> Any:

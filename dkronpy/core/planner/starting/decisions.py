@@ -291,11 +291,12 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
         work.executor,
         work.executor_config,
         env,
-        execution.env,
+        with_defaults(job.parameters, execution.env),
         bool(job.processors),
         chain_env=chain_env,
         parents=build_parents_file(execution),
         parent_files=archives,
+        types={parameter.name: parameter.type.value for parameter in job.parameters},
     )
     if traceparent := scheduler.tracing.of_attempt(execution):
         message.chain_env[TRACE_VARIABLE] = traceparent

@@ -9,6 +9,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.parameter import describe_outdated_values
 from dkronpy.core.model.runs.execution import AUTOMATIC_TRIGGERS, Execution, ExecutionState, Obstacle, Reason, Trigger
 from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, start_window, unsent_deadline
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -150,6 +151,8 @@ def _lacks_approval(scheduler: SchedulerState, job: Job, run: Execution) -> Bloc
 
 
 def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+    if job.parameters and not run.follows_step and (outdated := describe_outdated_values(job.parameters, run.env)):
+        return Blocker(Reason.MISSING_DATA, Obstacle(missing_data=outdated))
     has_parents = job.parents or (run.origin is not None and run.origin.parents)
     if has_parents and run.origin is not None and (missing := describe_missing_data(run, job, scheduler.env)):
         return Blocker(Reason.MISSING_DATA, Obstacle(missing_data=missing))
