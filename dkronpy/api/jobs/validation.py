@@ -15,7 +15,7 @@ from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.job_variables import (
-    find_shell_references,
+    find_unfilled_references,
     find_variable_errors,
     with_body_placeholders,
     with_env_placeholders,
@@ -151,7 +151,7 @@ def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNa
 
     def find(job: Job) -> list[tuple[str, str]]:
         errors = [*find_variable_errors(job, ALL_NAMES if known.variables is None else known.variables)]
-        mistakes = () if dialect.is_foreign else find_shell_references(job, known.variables or ())
+        mistakes = () if dialect.is_foreign else find_unfilled_references(job, known.variables or ())
         return errors + [(field, message) for field, message in mistakes if field not in job.intended]
 
     if not (may_have_references(job) or "$" in "".join(job.executor_config.values())):
@@ -321,7 +321,7 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
     # Only jobs from other schedulers, backups and earlier releases can have these.
     for find in (find_script_mistakes, find_misplaced_placeholders, find_text_mistakes):
         warnings += find(job.executor, config)
-    return [*warnings, *find_shell_references(job)]
+    return [*warnings, *find_unfilled_references(job)]
 
 
 def name_in(data: object) -> str | None:

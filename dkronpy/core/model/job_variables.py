@@ -24,6 +24,7 @@ from dkronpy.core.values.placeholders import (
 )
 
 _VARIABLE_OBJECT_PATTERN: Final = re.compile(r'\{"var":"(\w+)"\}')
+_UNSPACED_PATTERN: Final = re.compile(r'\{\{\s*+(var|file):([^\s{}"]{1,80}+)\s*+\}\}')
 _SHELL_REFERENCE_PATTERN: Final = re.compile(r"\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))", re.ASCII)
 
 
@@ -151,8 +152,21 @@ def _find_misplaced_inputs(job: Job) -> Iterator[FieldProblem]:
             yield f"executor_config.{option}", str(error)
 
 
-def find_shell_references(job: Job, cluster: Container[str] = ()) -> Iterator[FieldProblem]:
-    """Yield a mistake for each option with the `$NAME` of a known variable, although no shell reads it."""
+def find_unfilled_references(job: Job, cluster: Container[str] = ()) -> Iterator[FieldProblem]:
+    """Yield a mistake for each option with text that looks like a variable, but would be sent as it is written."""
+    for option, text in _fillable(job).items():
+        if "{{" in text and (match := _UNSPACED_PATTERN.search(text)):
+            yield _describe_unfilled(option, match[0], placeholder(match[1], match[2]))
+    yield from _find_shell_references(job, cluster)
+
+
+def _describe_unfilled(option: str, written: str, meant: str) -> FieldProblem:
+    field = f"executor_config.{option}"
+    return field, f"{written} would be sent as it is written: write {meant}, or intended: [{field}] if it is plain text"
+
+
+def _find_shell_references(job: Job, cluster: Container[str]) -> Iterator[FieldProblem]:
+    """Find the `$NAME` of a known variable where no shell reads it."""
     if job.executor == "shell" or "$" not in "".join(job.executor_config.values()):
         return
     description = executors.find_executor(job.executor)
@@ -161,6 +175,4 @@ def find_shell_references(job: Job, cluster: Container[str] = ()) -> Iterator[Fi
             continue
         names = (braced or plain for braced, plain in _SHELL_REFERENCE_PATTERN.findall(text))
         if name := next((name for name in names if name in cluster or is_run_variable(job, name)), ""):
-            field = f"executor_config.{option}"
-            fix = f"write {placeholder('var', name)}, or intended: [{field}] if it is plain text"
-            yield field, f"${name} would be sent as it is written: {fix}"
+            yield _describe_unfilled(option, f"${name}", placeholder("var", name))

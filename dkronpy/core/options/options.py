@@ -215,7 +215,8 @@ def _parse_command(text: str) -> tuple[str, ...]:
     if text.lstrip()[:1] == "[":
         return _parse_list(text)
     try:
-        words = tuple(split_shell_words(respell_placeholders(reject_nul(text), gap="")))
+        joined = respell_placeholders(reject_nul(text), gap="\0")  # A placeholder is one word.
+        words = tuple(word.replace("\0", " ") for word in split_shell_words(joined))
     except ValueError as error:
         raise ValueError(f"can't be split into words ({error}): close the quote, or write a list") from None
     return _parse_list(text) if words and "," in words[0] else words  # Dkron's form: `echo, some words`

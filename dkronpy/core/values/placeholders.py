@@ -7,11 +7,12 @@ from typing import Any, Final, cast
 
 PLACEHOLDER_PATTERN: Final = re.compile(
     r"""\{\{\s*+(?:
-        secret:\s*+(?P<secret>[^\s{}"]++) | var:\s*+(?P<var>[^\s{}"]++)
-        | file:\s*+(?P<file>[^\s{}"]++(?:\ ++[^\s{}"]++)*+)
+        secret:\s*+(?P<secret>[^\s{}"]++) | var:\s++(?P<var>[^\s{}"]++)
+        | file:\s++(?P<file>[^\s{}"]++(?:\ ++[^\s{}"]++)*+)
     )\s*+\}\}""",
     re.VERBOSE,
 )
+"""Without the space, `{{var:NAME}}` is text, because bodies carry it to services such as Mailjet."""
 OPTIONS_WITH_SECRETS: Final = {"shell": ("env",), "http": ("url", "headers", "body", "signingSecret"), "external": ()}
 """The options that may contain placeholders, by executor. For any other executor, all options may."""
 

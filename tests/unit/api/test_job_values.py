@@ -36,10 +36,11 @@ def hosted(executor, **options):
 @pytest.mark.parametrize(
     "fields",
     [
-        {"url": "{{var: API}}/a/{{var:ID}}?d={{var: SCHEDULE_DATE}}", "headers": {"X-Id": {"var": "ID"}}},
+        {"url": "{{var: API}}/a/{{ var:  ID }}?d={{var: SCHEDULE_DATE}}", "headers": {"X-Id": {"var": "ID"}}},
         {"url": "http://a/{{var: PARENT_DATA_ID}}", "depends_on": "b", "schedule": "", "parameters": []},
         {"url": "http://a/?$top=1", "body": {"query": "query($other: ID) {a}"}},
         {"url": "http://a/$ID", "intended": ["url"]},
+        {"url": "http://a/", "body": "Hi {{var:firstname}}", "intended": ["body"]},
         {"command": "a", "env": {"A": {"var": "ID"}, "B": "{{var: A}}", "C": {"file": "~/a b"}}, "cwd": "$HOME/a"},
         hosted("sql", url="{{var: API}}", statement="SELECT {{var: ID}}, '{{var: ID}}' -- it's {{var: ID}}"),
         hosted("docker", image="app:{{var: ID}}", command="report --for {{var: ID}}"),
@@ -56,6 +57,8 @@ def test_accepts(fields):
         ({"url": "http://a/{{var: NO}}"}, "url", "{{var: NO}} … parameters"),
         ({"url": "http://a/{{var: PARENT_DATA_ID}}"}, "url", "no variable"),
         ({"url": "http://a/$ID"}, "url", "write {{var: ID}}"),
+        ({"url": "http://a/{{var:ID}}"}, "url", "write {{var: ID}}"),
+        ({"command": "a", "env": {"A": "{{file:/a}}"}}, "env", "write {{file: /a}}"),
         ({"url": "http://a/", "body": "${API}"}, "body", "write {{var: API}}"),
         ({"url": "{{var: ID}}/a"}, "url", "host"),
         ({"url": "http://{{var: ID}}.a/"}, "url", "host"),
@@ -219,7 +222,7 @@ def test_bodies(text, content_type, filled):
 def test_an_input_is_one_word_where_punctuation_has_a_meaning():
     docker = find_executor("docker")
     values = Values({}, {"A": "5000/evil"})
-    assert fill_option(docker, {}, "command", "--to={{var:A}}", values) == "--to=5000/evil"
+    assert fill_option(docker, {}, "command", "--to={{var: A}}", values) == "--to=5000/evil"
     with pytest.raises(ValueError, match="one word"):
         fill_option(docker, {}, "image", "app:{{var: A}}", values)
 
@@ -237,3 +240,9 @@ def test_an_invalid_parameter_is_the_only_error():
     with pytest.raises(SpecError) as refusal:
         save(url="http://a/{{var: ID}}", parameters=[{"name": "ID", "type": "date", "default": "soon"}])
     assert [field for field, _ in refusal.value.errors] == ["parameters.0.default"]
+
+
+def test_another_services_template_stays_text():
+    job = save(Dialect.DKRON, **hosted("http", method="POST", url="http://a/", body='{"text":"Hi {{var:ID}}"}'))
+    assert not job.is_fenced
+    assert fill_body(job.executor_config["body"], Values({}, {"ID": "7"}, set())) == '{"text":"Hi {{var:ID}}"}'
