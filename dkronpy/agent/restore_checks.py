@@ -54,10 +54,11 @@ async def find_missing_references(store: Store, keys: Keys, settings: Settings) 
 
 
 async def load_records(store: Store, keys: Keys, kind: AnyKind) -> dict[str, Versioned[Any]]:
-    """Return all records of a kind, by name."""
+    """Return all records of a kind, by the rest of their keys, which for most kinds is a name."""
     records: dict[str, Versioned[Any]] = {}
-    after = ""
-    while entries := (await store.list(f"{keys.root}{kind.name}/", after=after)).entries:
+    after, prefix = "", f"{keys.root}{kind.name}/"
+    while entries := (await store.list(prefix, after=after)).entries:
         after = entries[-1].key
-        records |= {keys.split(entry.key)[1]: Versioned(kind.decode(entry.value), entry.revision) for entry in entries}
+        for entry in entries:
+            records[entry.key.removeprefix(prefix)] = Versioned(kind.decode(entry.value), entry.revision)
     return records

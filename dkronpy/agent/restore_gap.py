@@ -1,4 +1,4 @@
-"""Lists the fires between a backup and its restore, whose outcome the restored cluster can't know."""
+"""Lists the work whose outcome a restored cluster can't know: fires since the backup, and runs that had not ended."""
 
 from typing import TypedDict
 
@@ -16,6 +16,19 @@ class UnknownFires(TypedDict):
     job: str
     first: str
     last: str
+
+
+class OpenRun(TypedDict):
+    """A run that was queued or active in the backup."""
+
+    job: str
+    run_id: str
+
+
+async def find_open_runs(store: Store, keys: Keys) -> list[OpenRun]:
+    runs = (stored.value.executions for stored in (await load_records(store, keys, keys.run)).values())
+    found = {each.key.run_key for executions in runs for each in executions if not each.state.is_final}
+    return [OpenRun(job=job, run_id=str(run_id)) for job, run_id in sorted(found)]
 
 
 async def find_unknown_fires(store: Store, keys: Keys) -> list[UnknownFires]:

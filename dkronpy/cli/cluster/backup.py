@@ -4,7 +4,7 @@ and the history (finished executions) directly, which they locate with the optio
 import secrets
 import time
 from argparse import Namespace
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 from pathlib import Path
@@ -17,14 +17,14 @@ from dkronpy.console.terminal import ProgressLine
 from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:
-    from dkronpy.agent.restore_gap import UnknownFires
+    from dkronpy.agent.restore_gap import OpenRun, UnknownFires
     from dkronpy.cluster.config import Settings
     from dkronpy.storage.backup.file import BackupTrailer
     from dkronpy.storage.history.contract import History
     from dkronpy.storage.store.contract import Store
 
-type _Restored = tuple[int, list[str], list[str], list[UnknownFires]]
-"""The number of lines, the secrets that no key decrypts, warnings, and the fires with an unknown outcome."""
+type _Restored = tuple[int, list[str], list[str], list[UnknownFires], list[OpenRun]]
+"""The number of lines, the secrets that no key decrypts, warnings, and the work with an unknown outcome."""
 type _StorageWork[T] = Callable[[Store, History], Awaitable[T]]
 
 _BACKUP_SUMMARY: Final = "back up a cluster's jobs, state and history to a file"
@@ -167,7 +167,7 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
     from dkronpy.agent.features import FEATURE_KINDS
     from dkronpy.agent.restore_access import describe_revived, find_revived, list_credentials
     from dkronpy.agent.restore_checks import find_missing_references, find_undecryptable, needs_key
-    from dkronpy.agent.restore_gap import find_unknown_fires
+    from dkronpy.agent.restore_gap import find_open_runs, find_unknown_fires
     from dkronpy.agent.restore_losses import predict_restore_losses
     from dkronpy.agent.startup import create_private_directory, lock_data_directory
     from dkronpy.agent.stores import load_store_key, open_database
@@ -224,7 +224,8 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
         revived.update(find_revived(valid, await list_credentials(store, keys, settings.data_dir)))
         undecryptable = await find_undecryptable(store, keys, load_server_keys())
         warnings = await find_missing_references(store, keys, settings)
-        return line_count, undecryptable, warnings, [] if catch_up else await find_unknown_fires(store, keys)
+        unknown = [] if catch_up else await find_unknown_fires(store, keys)
+        return line_count, undecryptable, warnings, unknown, [] if catch_up else await find_open_runs(store, keys)
 
     async def restore_exclusively() -> _Restored:
         if settings.backend is not Backend.EMBEDDED:
@@ -238,15 +239,15 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
             return await _with_storage(settings, partial(work, replaced=replaced))
 
     try:
-        line_count, undecryptable, warnings, unknown = _run(restore_exclusively())
+        line_count, undecryptable, warnings, unknown, open_runs = _run(restore_exclusively())
     except NoKeyError:
         way_out = f"{_WITHOUT_KEY_FLAG} restores everything else"
         raise CommandError(f"no key here decrypts the links and ping URLs in {path}: {key_hint}; {way_out}") from None
     message = f"Restored {path}: {line_count} lines."
     if paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
-    elif unknown:
-        message += f"\n{_describe_unknown_fires(unknown)}"
+    else:
+        message = "\n".join([message, *_describe_open_runs(open_runs), *_describe_unknown_fires(unknown)])
     result = {
         "file": str(path),
         "lines": line_count,
@@ -254,6 +255,7 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
         "unreadable": undecryptable,
         "warnings": warnings,
         "unknown_outcome": unknown,
+        "open_runs": open_runs,
         "valid_again": revived,
     }
     context.output.print_result(result, "\n".join([message, *describe_revived(revived)]))
@@ -267,18 +269,24 @@ def run_restore(context: CommandContext, arguments: Namespace) -> None:
         )
 
 
-def _describe_unknown_fires(unknown: Sequence[UnknownFires]) -> str:
-    lines = [
-        f"{pluralize(len(unknown), 'job')} came due since the backup, and may have run. The servers won't repeat that.",
-        "Once they are up, these commands run the fires whose work is still missing:",
-        *(
-            f"  dkron job backfill {fires['job']} --from {fires['first']} --to {fires['last']} --policy failed"
-            for fires in unknown[:_MAX_LISTED_JOBS]
-        ),
-    ]
+def _describe_open_runs(runs: Sequence[OpenRun]) -> Iterator[str]:
+    if runs:
+        yield f"{pluralize(len(runs), 'run')} had not ended at the backup. Once the servers are up, check each."
+        yield "If its work is missing, run it again:"
+    yield from (f"  dkron job rerun {run['job']} {run['run_id']}" for run in runs[:_MAX_LISTED_JOBS])
+    if len(runs) > _MAX_LISTED_JOBS:
+        yield "`dkron execution list` shows the rest, as missed or lost."
+
+
+def _describe_unknown_fires(unknown: Sequence[UnknownFires]) -> Iterator[str]:
+    if unknown:
+        count = pluralize(len(unknown), "job")
+        yield f"{count} came due since the backup, and may have run. The servers won't repeat that."
+        yield "Once they are up, check whose work is missing. Each of these commands runs all such fires of its job:"
+    for fires in unknown[:_MAX_LISTED_JOBS]:
+        yield f"  dkron job backfill {fires['job']} --from {fires['first']} --to {fires['last']} --policy failed"
     if len(unknown) > _MAX_LISTED_JOBS:
-        lines.append("`dkron execution list --status missed` shows the rest, with the reason unknown_outcome.")
-    return "\n".join(lines)
+        yield "`dkron execution list --status missed` shows the rest, with the reason unknown_outcome."
 
 
 async def _leave_cluster(settings: Settings, verify: Callable[[], None], *, overwrite: bool) -> Store | None:

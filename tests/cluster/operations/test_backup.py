@@ -97,6 +97,24 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     )
 
 
+def test_a_restore_names_the_run_that_was_waiting(
+    agent: Agent, make_agent: Callable[..., Agent], tmp_path: Path
+) -> None:
+    file, gate = tmp_path / "backup", tmp_path / "gate"
+    agent.job("turns", f"until [ -e {gate} ]; do sleep 0.05; done", concurrency="queue")
+    for _ in range(2):
+        agent.run("turns")
+    until(lambda: {run["state"] for run in agent.executions("turns")} == {"running", "queued"}, 60, "one run waits")
+    dkron("backup", str(file), f"--data-dir={agent.data}")
+    gate.touch()
+    other = make_agent("other")
+    lines = dkron("restore", str(file), f"--data-dir={other.data}").splitlines()
+    _, command = (line.split()[1:] for line in lines if line.startswith("  dkron job rerun turns "))
+    other.start()
+    until(lambda: any(run["reason"] == "unknown_outcome" for run in other.executions("turns")), 60, "it is missed")
+    dkron(*command, f"--api=http://{HOST}:{other.port}")
+
+
 def test_runs_since_the_backup_keep_their_state_and_nothing_follows_twice(
     agent: Agent, witness: Witness, tmp_path: Path
 ) -> None:

@@ -51,6 +51,7 @@ def test_a_step_after_midnight_knows_the_day_of_its_chain() -> None:
         "SCHEDULE_TIMEZONE": "Europe/Berlin",
         "CHAIN_SCHEDULE_DATE": "2026-03-27",
     }
+    assert variables(replace(step, chain="etl"), run, first)["SCHEDULE_DATE"] == "2026-03-27"
 
 
 def test_a_step_follows_a_calendar_that_is_newer_than_its_time() -> None:

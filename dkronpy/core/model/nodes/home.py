@@ -3,10 +3,14 @@
 Such a job has no tags, because there was no choice. But it may well need the files of its machine, and a backup of
 another machine would succeed without anybody noticing."""
 
+from typing import TYPE_CHECKING
+
 import msgspec
 
-from dkronpy.core.model.job import Job
 from dkronpy.core.values.units import TimeNs
+
+if TYPE_CHECKING:  # Every node loads this module, but only servers need pydantic.
+    from dkronpy.core.model.job import Job
 
 
 class Home(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -21,7 +21,8 @@ class KnownJobs(Protocol):
 
 
 def build_date_env(scheduler: KnownJobs, job: Job, execution: Execution) -> dict[str, str]:
-    """Return the variables. A dependent job without a `timezone` has the zone of its first parent."""
+    """Return the variables. A dependent job without a `timezone` has the zone of its first parent. All steps of a
+    chain work for the same day."""
     if not needs_variables(job.executor, job.executor_config):
         return {}
     first, timezone, seen = job, "", set[str]()
@@ -34,7 +35,7 @@ def build_date_env(scheduler: KnownJobs, job: Job, execution: Execution) -> dict
     chain_date = _format_date(zone, time)
     if timezone:
         zone = zone_or_utc(timezone)
-    if execution.scheduled_time != execution.chain_time:
+    if execution.scheduled_time != execution.chain_time and not job.is_later_step:
         time = execution.scheduled_time
     return {
         "SCHEDULE_DATE": _format_date(zone, time) if job.parents else chain_date,
