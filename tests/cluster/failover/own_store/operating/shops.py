@@ -150,7 +150,7 @@ class Shops:
         return any(name == shop.name and at > since for name, _, at in self._read_ledger())
 
     def check_that_each_works_or_is_named(self) -> None:
-        server = self.fleet.serving()[0]
+        server = self.fleet.machines[0]  # The cluster is whole, though perhaps with a former key.
         since = time.time()
         for shop in self.shops:
             self._write_job(shop, server)  # The job may have been lost with a disk.

@@ -19,7 +19,7 @@ from tests.cluster.failover.own_store.operating.machines import ORIGIN, Machine,
 from tests.cluster.failover.own_store.operating.shops import Shops
 from tests.conftest import seeds
 
-pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(1200)]
+pytestmark = pytest.mark.needs("etcd")
 
 STEPS = 12
 MOST_MACHINES = 4
@@ -71,11 +71,11 @@ class Operator:
                 yield "twin", f"start a copy of {name} beside it", partial(self._start_twin, machine)
                 yield "rotate", f"rotate the key through {name}", partial(fleet.rotate_key, machine)
             if machine.copy is not None:
-                yield "copy back", f"copy the old disk of {name} back", partial(self._copy_back, [machine])
+                yield "copy back", f"copy the old disk of {name} back", partial(self.copy_back, [machine])
             yield "move", f"move {name} to another address", partial(self._move, machine)
             yield "rename", f"rename {name}", partial(self._rename, machine)
         copied = [machine for machine in fleet.machines if machine.copy is not None]
-        yield "copy back", "copy all old disks back", partial(self._copy_back, copied)
+        yield "copy back", "copy all old disks back", partial(self.copy_back, copied)
         if len(running := [machine for machine in fleet.machines if machine.alive]) > 1:
             lost = self.random.sample(running, len(running) - 1)
             yield "outage", f"kill {' and '.join(m.name for m in lost)}", lambda: [m.power_off() for m in lost]
@@ -90,7 +90,7 @@ class Operator:
         self.fleet.forget_destroyed_marks()
         machine.boot()
 
-    def _copy_back(self, machines: list[Machine]) -> None:
+    def copy_back(self, machines: list[Machine]) -> None:
         fleet = self.fleet
         for machine in machines:
             machine.power_off()
@@ -152,6 +152,7 @@ class Operator:
 
 
 @pytest.mark.full
+@pytest.mark.timeout(1200)
 @pytest.mark.parametrize("seed", seeds(1, full=200))
 def test_the_cluster_stays_one_and_its_advice_makes_it_whole(make_cluster, request, seed):
     fleet = Fleet(make_cluster(store=None, servers=0, agents=1))
@@ -168,4 +169,20 @@ def test_the_cluster_stays_one_and_its_advice_makes_it_whole(make_cluster, reque
     verdict = fleet.cluster.judge(since, since + 2, jobs=2)
     assert verdict.missed == []
     fleet.settle()
+    shops.check_that_each_works_or_is_named()
+
+
+@pytest.mark.full
+def test_shops_after_a_rotation_and_the_return_of_all_old_disks(make_cluster, request):
+    """Few random sequences get this far."""
+    fleet = Fleet(make_cluster(store=None, servers=0, agents=1))
+    fleet.start(grown=False)
+    shops = Shops(fleet)
+    request.addfinalizer(shops.clean_up)
+    shops.start()
+    operator = Operator(fleet, shops, 0)
+    operator.do("switch till0 off", shops.shops[0].machines[0].clean_up)
+    operator.do("rotate the key", partial(fleet.rotate_key, fleet.serving()[0]))
+    operator.do("copy all old disks back", partial(operator.copy_back, fleet.machines))
+    operator.follow_advice()
     shops.check_that_each_works_or_is_named()
