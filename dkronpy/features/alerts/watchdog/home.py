@@ -34,6 +34,7 @@ class HomeKeeper:
     writer: AlarmWriter
     nodes: Callable[[], Sequence[Member]]
     now: Callable[[], TimeNs]
+    is_standby: Callable[[], bool] = lambda: False
 
     def __post_init__(self) -> None:
         self._alone_at: TimeNs = 0
@@ -67,6 +68,8 @@ class HomeKeeper:
             await self.writer.replace_home(old, new)
 
     async def _follow(self, home: Home | None) -> Home:
+        if self.is_standby():  # Its jobs were made for the nodes of another cluster.
+            return home or Home("", until=self.now())
         if self._is_alone():
             self._alone_at = self.now()
             if home is None:

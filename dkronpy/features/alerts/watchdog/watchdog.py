@@ -65,9 +65,9 @@ class Watchdog:
         )
         alone_before = was_single_node(settings.backend, settings.data_dir)
         self._growth = GrowthWatcher(
-            mirror, alarms, lambda: with_limits(host.nodes(), mirror.node_limits), host.is_leader, alone_before
+            mirror, alarms, lambda: with_limits(host.nodes(), mirror.node_limits), self._is_in_charge, alone_before
         )
-        self._home = HomeKeeper(self._name, mirror, alarms, host.nodes, host.now)
+        self._home = HomeKeeper(self._name, mirror, alarms, host.nodes, host.now, lambda: host.is_scheduling_held())
         self.warnings: list[str] = []
         """The other nodes' faults, and whether the cluster is behind, including faults that are not alarms yet."""
         self._impaired_nodes: set[str] = set()
@@ -149,7 +149,7 @@ class Watchdog:
                 description="A one-node cluster has grown, and nobody has said where its untagged jobs run. "
                 "Raised at once.",
                 page="docs/guides/choose-nodes.md",
-                probe=lambda: self._home.find_faults() | self._growth.find_faults(),
+                probe=self._untagged_faults,
                 resolved_text="It is settled where jobs without tags run",
             ),
             ClusterCheck(
@@ -167,6 +167,18 @@ class Watchdog:
             ),
             STANDSTILL_CHECK,
         ]
+
+    def _is_in_charge(self) -> bool:
+        """The jobs that a standby copies were not made for its nodes."""
+        return self._host.is_leader() and not self._host.is_scheduling_held()
+
+    def _untagged_faults(self) -> dict[str, Fault]:
+        """Return one fault for both kinds of jobs, because one command changes both."""
+        faults = [*self._growth.find_faults().values(), *self._home.find_faults().values()]
+        if not faults:
+            return {}
+        details = " ".join([faults[0].details, *(other.text for other in faults[1:])])
+        return {UNTAGGED_ALARM: Fault(faults[0].title, details, updates_alarm=True)}
 
     def _isolated_servers(self) -> dict[str, Fault]:
         recently = time.monotonic() - ISOLATION_EXPIRY_SECONDS

@@ -99,3 +99,13 @@ async def test_the_jobs_of_a_larger_cluster_are_free_after_a_restore_on_one_serv
     await world.have(FIRST)
     assert await world.have(FIRST, SECOND) == ""
     assert world.where() == {"report": ["n1", "n2"]}
+
+
+async def test_the_jobs_that_a_standby_has_copied_are_free(world: World) -> None:
+    world.keeper.is_standby = lambda: True
+    await world.have(FIRST)
+    await world.create("copied")
+    world.keeper.is_standby = lambda: False
+    await world.have(FIRST)
+    assert await world.have(FIRST, SECOND) == ""
+    assert world.where() == {"copied": ["n1", "n2"]}
