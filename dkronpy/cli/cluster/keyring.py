@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from dkronpy.console.context import CommandContext, CommandError
 from dkronpy.console.output import Column, Listing
 from dkronpy.console.parser import CommandParser
+from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
     from dkronpy.client import KeyReport
@@ -75,7 +76,7 @@ def change_keys(context: CommandContext, arguments: Namespace) -> None:
     if not report["complete"]:
         message = f"the key is {_RESULT_PHRASES[operation]} only some nodes; run the command again"
         raise CommandError(message, notes=_describe_failure(report, operation))
-    message = f"The key is {_RESULT_PHRASES[operation]} {report['members']} nodes."
+    message = f"The key is {_RESULT_PHRASES[operation]} {pluralize(report['members'], 'node')}."
     context.output.print_result(report, "No running node had this key." if is_unknown else message)
     context.note_lines(_describe_unreached(report, operation))
     if nodes := report.get("still_accepting"):

@@ -9,6 +9,7 @@ from dkronpy.console.context import CommandContext
 from dkronpy.console.output import sanitize
 from dkronpy.console.terminal import format_relative
 from dkronpy.core.values.units import format_approximate_duration
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Client, NodeImpact
@@ -22,7 +23,11 @@ def report_node_impact(
 ) -> Generator[None]:
     """Wrap a block that takes a node out of service. Look up the affected jobs first, and print them if it succeeds."""
     try:
-        lines = [*describe_impact(context, node, client.node_impact(node, limit=MAX_LISTED_JOBS), permanent=permanent)]
+        impact = client.node_impact(node, limit=MAX_LISTED_JOBS)
+        moving = _take_moving_jobs(client, node, impact) if permanent and impact["no_node"] else []
+        lines = [*describe_impact(context, node, impact, permanent=permanent)]
+        if moving:
+            lines.append(sanitize(f"Jobs without tags now move from {node} to the other nodes: {join_names(moving)}"))
     except NotFound:  # the node is unknown, which the block will report
         lines = list[str]()
     except ClientError as error:
@@ -31,6 +36,18 @@ def report_node_impact(
     context.output.flush()
     for line in lines:
         context.note(line)
+
+
+def _take_moving_jobs(client: Client, node: str, impact: NodeImpact) -> list[str]:
+    """Remove from `impact` the jobs that only stay on the node while it is in the cluster, and return them."""
+    untagged = client.untagged()
+    if not {*untagged["nodes"]} - {node}:
+        return []
+    moving = {job["name"] for job in untagged["jobs"] if job["stays_on"] == node}
+    listed = [job["name"] for job in impact["no_node"] if job["name"] in moving]
+    impact["no_node"] = [job for job in impact["no_node"] if job["name"] not in moving]
+    impact["no_node_total"] -= len(listed)
+    return sorted(moving)
 
 
 def describe_impact(

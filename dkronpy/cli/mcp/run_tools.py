@@ -22,6 +22,7 @@ from dkronpy.util.plain_text import sanitize_text
 _MAX_HITS: Final = 10
 _TAIL_BYTES: Final = 3000
 _MAX_LINE_BYTES: Final = 1 << 20
+_UNSEEN_OUTPUT: Final = "Only output that your token may read was searched: read_output tells whether it may."
 _RUN_COLUMNS: Final = ("JOB", "ID", "STATE", "DUE", "FOR", "DELAY", "TOOK", "EXIT", "CHECK", "CAUSE", "TRIGGER")
 RunId = Annotated[str, Field(description="The id from list_runs, or its first number for the whole run")]
 Parameters = Annotated[dict[str, str | int | float | bool] | None, Field(description="Those that show_job lists")]
@@ -61,7 +62,7 @@ class RunTools:
         hits = [*islice(self._list(job, query), skip, skip + _MAX_HITS + 1)]
         columns = [*_list_columns()[:4], Column("OFFSET", lambda execution: self._find_line(execution, text))]
         rows = paginate(format_rows(hits, columns), 0, _MAX_HITS, more=f"repeat the call with skip={skip + _MAX_HITS}")
-        return mark_as_data(rows) or f"No output that your token may see has this text, since {since or 'ever'}."
+        return mark_as_data(rows) or f"No output has this text, since {since or 'ever'}. {_UNSEEN_OUTPUT}"
 
     def read_output(
         self,
@@ -74,11 +75,7 @@ class RunTools:
         *others, execution = self._find_executions(job, run)
         size = execution["output_size"]
         first = max(size - _TAIL_BYTES, 0) if offset is None else offset
-        start, data = self._read(execution, first)
-        if offset is None and start and b"\n" in data[:-1]:  # The rest of a line may be a password without its name.
-            skipped = data.index(b"\n") + 1
-            start += skipped
-            data = data[skipped:]
+        start, data = self._read(execution, self._find_line_start(execution, first))
         end = start + len(data)
         lines = [*format_rows([execution], _list_columns()), *hide_passwords(data.decode(errors="replace"))]
         notes = [f"Bytes {start} to {end} of {max(size, end)}."]
@@ -93,7 +90,11 @@ class RunTools:
 
     def run_job(self, job: JobName, parameters: Parameters = None) -> str:
         """Start a stored job now, as it is defined. Returns at once: list_runs shows how it goes."""
-        return self._commands.run("job run", job, param=_format_parameters(parameters)).check()
+        answer = self._commands.run("job run", job, param=_format_parameters(parameters)).check()
+        first, *_ = fetch_steps(self._client, job) or [self._client.job(job)]
+        if approval := first.get("approval"):
+            return f"{job} has not started: the run waits until a person with the role {approval['role']} approves it."
+        return answer
 
     def rerun_job(self, job: JobName, run: RunId = "") -> str:
         """Repeat a run for its scheduled time, with its parameters, on the nodes where it failed. By default, that is
@@ -123,6 +124,13 @@ class RunTools:
         if not (started := filter_started(executions)):
             raise CommandError(f"{job} has no such run that has started: explain_job says why", ExitCode.NOT_FOUND)
         return sorted(started, key=lambda each: (each["state"] != "success", each["started_at"] or ""))
+
+    def _find_line_start(self, execution: Execution, offset: int) -> int:
+        """Return where the line at `offset` begins, unless it is too long for an answer. Its rest alone may be a
+        password without its name."""
+        start, data = self._read(execution, max(offset - _TAIL_BYTES, 0))
+        before = data[: max(offset - start, 0)]
+        return start + before.rfind(b"\n") + 1 if b"\n" in before or not start else offset
 
     def _read(self, execution: Execution, offset: int) -> tuple[int, bytes]:
         """Return where the kept output continues from `offset`, and as many whole lines of it as fit an answer."""

@@ -132,6 +132,7 @@ async def test_reading(admin, tmp_path):
             ("show_job", {"job": "shop-sync"}),
             ("show_job", {"job": "shop-login"}),
             ("read_output", {"job": "shop-sync"}),
+            ("read_output", {"job": "shop-sync", "offset": len("postgres://shop:")}),
             ("search_output", {"text": "postgres"}),
             ("list_changes", {"job": "shop-sync"}),
             ("list_changes", {"job": "shop-login"}),
@@ -171,7 +172,7 @@ async def test_changes(admin):
         await call("silence_job", job="etl", duration="1h", reason="-known")
         assert [silence["reason"] for silence in admin.silences("etl-load")] == ["-known"]
 
-        await call("run_job", job="shop-payout")
+        assert "has not started" in await call("run_job", job="shop-payout")
         await eventually(admin.approvals)
         assert "await approval: 1" in await call("cluster_status")
         for text in (

@@ -835,7 +835,10 @@ def test_drain_and_leave_say_what_they_stop(dkron: Dkron, server: FakeServer) ->
     assert server.seen("POST") == []
     server.on("GET", "/v1/members", [])
     assert dkron("node", "drain", "n2").err == said
-    assert "42 jobs have no node:\n  a: due in 5m\n" in dkron("leave").err
+    server.on("GET", "/v1/untagged", {"nodes": ["n1", "n2"], "jobs": [{"name": "b", "stays_on": "n2"}]})
+    said = dkron("leave").err
+    assert "41 jobs have no node:\n  a: due in 5m\n  and 40 more" in said
+    assert "move from n2 to the other nodes: b\n" in said
     server.on("GET", "/v1/nodes/n2/impact", problem(500, "it broke"))
     drained = dkron("node", "drain", "n2")
     assert drained.code == 0
