@@ -125,8 +125,7 @@ class JobTools:
         reason: Annotated[str, Field(description="A note for the user's colleagues")],
     ) -> str:
         """Hold back the alerts of a job for a time. The job keeps running."""
-        names = [step["name"] for step in fetch_steps(self._client, job)] or [job]
-        return self._commands.run("job silence", *names, reason=reason, **{"for": duration}).check()
+        return self._commands.run("job silence", job, reason=reason, **{"for": duration}).check()
 
 
 def _format_jobs(jobs: Iterable[Job]) -> Iterator[str]:

@@ -254,6 +254,7 @@ async def api_node(
         messenger=messenger,
     )
     host = fake_host(
+        targets=cluster.members,
         settings=services.settings,
         store=kept,
         mirror=mirror,

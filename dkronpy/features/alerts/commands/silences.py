@@ -5,18 +5,19 @@ Acknowledging a failure also creates a silence, which the API calls `taken`."""
 
 import re
 from argparse import ArgumentTypeError, BooleanOptionalAction, Namespace
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import datetime, time, timedelta
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Final, Literal
 
+from dkronpy.console.chain_names import fetch_steps
 from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.console.output import Column, Detail, Listing, sanitize
 from dkronpy.console.parser import CommandParser, add_repeatable, parse_time
 from dkronpy.console.terminal import format_blackout, format_moment, format_relative
 
 if TYPE_CHECKING:
-    from dkronpy.client import Silence
+    from dkronpy.client import Client, Silence
 
 # ---- Descriptions of silences.
 
@@ -176,10 +177,16 @@ def create_silences(context: CommandContext, arguments: Namespace) -> None:
     for node in arguments.names if arguments.kind == "node" else arguments.node or ():
         if not any(fnmatchcase(member["Name"], node) for member in context.client.members()):
             context.warn(f"warning: no node is called {node} now: dkron node list shows the names")
-    created = (context.client.create_silence(body | {f"{arguments.kind}s": [name]}) for name in arguments.names)
+    names = _expand_chains(context.client, arguments.names) if arguments.kind == "job" else arguments.names
+    created = (context.client.create_silence(body | {f"{arguments.kind}s": [name]}) for name in names)
     context.output.print_each(
         created, lambda silence: f"Silenced {_describe_targets(silence)} {_describe_period(silence, context.now)}."
     )
+
+
+def _expand_chains(client: Client, names: Sequence[str]) -> Iterator[str]:
+    for name in names:
+        yield from [step["name"] for step in fetch_steps(client, "" if "*" in name else name)] or [name]
 
 
 def _build_request(arguments: Namespace) -> dict[str, Any]:
@@ -214,7 +221,9 @@ def end_silences(context: CommandContext, arguments: Namespace) -> None:
     kind: _TargetKind = arguments.kind
     client = context.client
     # An imported job can be addressed by its former name, so the server resolves the names.
-    names = [client.job(name)["name"] if kind == "job" and "*" not in name else name for name in arguments.names]
+    names = arguments.names
+    if kind == "job":
+        names = [name if "*" in name else client.job(name)["name"] for name in _expand_chains(client, names)]
     same_kind = [silence for silence in client.silences() if next(iter(_get_targets(silence)), "") == kind]
     to_delete = [
         silence

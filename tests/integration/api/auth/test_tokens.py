@@ -24,7 +24,7 @@ async def test_make_use_and_revoke_a_token(signed_in: SignedIn) -> None:
     assert len(text) == len("dkron_") + 43
     assert made == {
         "name": "ci", "roles": ["runner"], "created_at": "2026-11-18T11:06:40Z", "created_by": "root",
-        "expires_at": "2027-02-16T11:06:40Z", "used_at": None, "used_from": "", "expired": False,
+        "expires_at": "2027-02-16T11:06:40Z", "used_at": None, "used_from": "", "expired": False, "joins": None,
     }  # fmt: skip
     async with api.get("/v1/tokens") as response:
         assert await response.json() == [made]

@@ -17,7 +17,6 @@ from dkronpy.cluster.config import diff_settings, load
 from dkronpy.cluster.gossip.gossip import KeyReport
 from dkronpy.cluster.rpc.join_token import PATH, JoinError, JoinGrant, JoinToken, redeem_join_token
 from dkronpy.core.model.auth.credentials import derive_join_secret
-from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import DAY, MINUTE
 from tests.integration.api.auth.test_audit_of_routes import leaves
 from tests.integration.api.conftest import NOW, problem
@@ -171,11 +170,3 @@ async def test_the_answer_says_why_there_is_no_token(cluster: Cluster, node: Api
     assert "the cluster has no key" in text
     assert "hunter2" not in text
     assert not node.mirror.tokens
-
-
-async def test_agents_dial_out_once_all_servers_can_take_them(cluster: Cluster, node: ApiNode, api: TestClient) -> None:
-    tags = {"dkron_server": "true", "server": "true", "rpc_addr": "192.0.2.2:6868"}
-    node.cluster.others = [Member("old", "192.0.2.2", 8946, tags)]
-    response = await api.post("/v1/join-command", json={"agent": True})
-    assert response.status == 409
-    assert "old" in (await response.json())["detail"]

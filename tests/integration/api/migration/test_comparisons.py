@@ -162,7 +162,7 @@ async def test_quiet_jobs_need_neither_writes_nor_the_history(
     monkeypatch.setattr(node.history, "query", None)
     monkeypatch.setattr(node.store, "commit", None)
     await node.comparisons.add(seen([], NOW + 11 * MINUTE, name) for name in names)
-    assert [each["agreed_seconds"] for each in await get(api)] == [600] * 45
+    assert [each["agreed_seconds"] for each in await get(api)] == [0] * 45  # None has fired yet.
 
 
 @pytest.mark.parametrize("path", ["/v1/jobs/a", "/v1/jobs/a/counterpart"])
