@@ -64,6 +64,7 @@ EVERYTHING = """
 - {name: child, parent_job: full, same_node: true, script: date, notify: [], concurrency: ""}
 - {name: last, depends_on: [child, {job: full, on: failure}], script: date}
 """
+CHAIN = "{name: etl, steps: [{name: get, script: date, nothing_to_do: 3}, {name: tidy, script: date, on: always}]}"
 OPTIONS: dict[str, Any] = {
     "docker": {"image": "a", "command": ["echo", "1"]},
     "ecs": {"taskdefName": "a"},
@@ -105,8 +106,9 @@ def actions(dkron: Dkron, path: Path) -> set[str]:
 
 def test_every_field_and_executor_makes_the_round_trip(agent: Agent, tmp_path: Path) -> None:
     dkron, file, folder = Dkron(agent), tmp_path / "all.yml", tmp_path / "jobs"
-    file.write_text(EVERYTHING)
-    dkron("apply", str(file))
+    for text in (EVERYTHING, CHAIN):
+        file.write_text(text)
+        dkron("apply", str(file))
     assert OPTIONS.keys() > {executor.name for executor in found.documented()}
     for executor, options in OPTIONS.items():
         create(agent, executor, executor=executor, executor_config=options)
@@ -118,7 +120,8 @@ def test_every_field_and_executor_makes_the_round_trip(agent: Agent, tmp_path: P
     file.write_text(dkron("job", "export"))
     dkron("job", "export", "--dir", str(folder), "--with-related")
 
-    assert {field for job in parse_documents(file.read_text()) for field in job} == FIELDS
+    jobs = [job for document in parse_documents(file.read_text()) for job in document.get("steps", [document])]
+    assert {field for job in jobs for field in job} == FIELDS - {"chain", "first_step"}  # `steps` stands for these.
     assert actions(dkron, file) == actions(dkron, folder) == {"unchanged"}
     dkron("apply", "--check", str(folder))
     validator = Draft7Validator(json.loads((folder / ".dkron-schema.json").read_text()))
@@ -139,7 +142,7 @@ def test_jobs_that_cannot_be_created_anew_are_named_and_unchanged(agent: Agent, 
     create(agent, "plain", script="date", executor_config={"env": {"PGPASSWORD": "hunter22"}})
     create(agent, "hidden", executor="ssh", executor_config={**OPTIONS["ssh"], "password": "hunter22"})
     create(agent, "idle")
-    create(agent, "typo", script="date", executor_config={"colour": "red"}, processors={"gone": {}})
+    create(agent, "typo", executor="shell", executor_config={"script": "date", "colour": "red"}, processors={"gone": {}})
     agent.post("/v1/restore", [{"name": "past", "schedule": "@at 2020-01-01T00:00:00Z", "script": "date"}], status=200)
 
     text, warnings = dkron.start("job", "export").communicate()

@@ -192,7 +192,7 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
     guarded.sign_in(guarded.token("vera", "viewer"), "/jobs")
     browser.shows("team-a-report", "read-only access")
     assert browser.script("return document.querySelectorAll('td button, td input').length") == 0
-    assert guarded.buttons() == set()
+    assert guarded.buttons() == {"Deleted jobs"}  # a link to a list
     guarded.open("/new")
     browser.shows("Your roles don’t allow this.")
 
