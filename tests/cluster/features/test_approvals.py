@@ -10,7 +10,7 @@ def test_disabling_a_job_ends_its_waiting_run(make_agent):
     agent.job("payout", "true", approval="admin")
     run = agent.run("payout")
     until(lambda: agent.get("/v1/approvals"), 60, "the run waits")
-    assert f"need approval: {run}" in dkron(agent, "job", "edit", "payout", "--set", "owner=me")
+    assert f"need approval: {run}" in dkron(agent, "job", "edit", "payout", "--set", "retries=2")
     assert agent.ended("payout", run)["reason"] == "job_changed"
     run = agent.run("payout")
     until(lambda: agent.get("/v1/approvals"), 60, "the next run waits")

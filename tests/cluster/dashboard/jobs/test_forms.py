@@ -265,8 +265,8 @@ def test_variables_of_the_environment_have_a_row_each(dashboard: Dashboard) -> N
     dashboard.open("/edit/form-env")
     row = "#field-executor_config-env"
     browser.until(f"document.querySelector('{row}-0-value')?.value === 'a,b'")
-    browser.fill(f"{row}-1-value", "$HOME/1")
-    browser.shows("$HOME in the value of DAY is not replaced")
+    browser.fill(f"{row}-1-value", "$PWD/1")
+    browser.shows("$PWD in the value of DAY is not replaced")
     browser.fill(f"{row}-1-value", "/home/1")
     browser.fill(f"{row}-1-name", "MODE")
     browser.click("button", "Save…")
