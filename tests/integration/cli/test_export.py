@@ -142,7 +142,9 @@ def test_jobs_that_cannot_be_created_anew_are_named_and_unchanged(agent: Agent, 
     create(agent, "plain", script="date", executor_config={"env": {"PGPASSWORD": "hunter22"}})
     create(agent, "hidden", executor="ssh", executor_config={**OPTIONS["ssh"], "password": "hunter22"})
     create(agent, "idle")
-    create(agent, "typo", executor="shell", executor_config={"script": "date", "colour": "red"}, processors={"gone": {}})
+    create(
+        agent, "typo", executor="shell", executor_config={"script": "date", "colour": "red"}, processors={"gone": {}}
+    )
     agent.post("/v1/restore", [{"name": "past", "schedule": "@at 2020-01-01T00:00:00Z", "script": "date"}], status=200)
 
     text, warnings = dkron.start("job", "export").communicate()
