@@ -93,6 +93,7 @@ def test_a_machine_of_a_fleet_retires_and_the_token_goes_on(server, join, tmp_pa
 def test_a_copy_is_refused_until_the_original_is_gone(server, join, make_branch, witness) -> None:
     original = join(server, "shop")
     assert original.terminate() == 0
+    original.log.write_text("")  # Either machine may be the one that is refused.
     clone = make_branch()
     shutil.copytree(original.data / "identity", clone.data / "identity")
     server.job("pay", witness.note(), schedule="@every 1s", tags={"node": "shop"})
