@@ -342,7 +342,7 @@ async def test_elasticsearch(start: Callable[..., Server]) -> None:
             "job_name": "backup",
             "node_name": "db1",
             "execution": execution.id,
-            "run_id": NOON,
+            "group": NOON,
             "attempt": 1,
             "state": "failed",
             "success": False,
