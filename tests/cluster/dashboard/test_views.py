@@ -194,7 +194,7 @@ def test_use_by_keyboard(filled: Dashboard, dashboard: Dashboard) -> None:
     for leave in (lambda: browser.press("Escape"), lambda: browser.click("dialog button", "Close")):
         browser.press("Enter")
         browser.find("button", "Delete")
-        for _ in range(4):  # Disable, Clone, Rename, Delete
+        for _ in range(6):  # Disable, Clone, Rename, Make a link, Clear its history, Delete
             browser.press("Tab")
         browser.press("Enter")
         browser.find("dialog[open]", "view-good can’t be deleted")  # it has a dependent
