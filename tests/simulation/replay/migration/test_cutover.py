@@ -3,7 +3,7 @@
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.model.cutover_rules import build_final_revisions, build_waiting_revision
-from dkronpy.features.replay.findings import DecisionTopic
+from dkronpy.features.replay.findings import DecisionTopic, RecordingGap
 from tests.simulation.replay.test_replay import replayed
 from tests.simulation.world import World
 
@@ -23,4 +23,5 @@ def test_a_switch_from_another_scheduler_is_no_difference() -> None:
     world.advance(100 * SECOND)
     findings = replayed(world)
     assert findings.deviations == []
-    assert findings.checked[DecisionTopic.OUTCOME] == 16
+    assert findings.checked[DecisionTopic.OUTCOME] == 15
+    assert findings.gaps[RecordingGap.LATE] == {"moved": 1}  # The late fires after the switch take turns.
