@@ -136,8 +136,8 @@ CHANGES: dict[str, tuple[DecisionTopic, tuple[object, str, Any]]] = {
         DecisionTopic.RETRY,
         with_job(endings, "plan_retry", 0, lambda job: replace(job, retry=replace(job.retry, factor=3))),
     ),
-    "dependents of failures": (DecisionTopic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: True)),
-    "no dependents": (DecisionTopic.DEPENDENT, (dependents, "_is_condition_met", lambda *_: False)),
+    "dependents of failures": (DecisionTopic.DEPENDENT, (dependents, "is_triggered_by", lambda *_: True)),
+    "no dependents": (DecisionTopic.DEPENDENT, (dependents, "is_triggered_by", lambda *_: False)),
     "any parent": (DecisionTopic.DEPENDENT, (Dependency, "needs_only_one_parent", True)),
 }
 

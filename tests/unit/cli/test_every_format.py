@@ -21,6 +21,7 @@ from tests.unit.cli.test_views import OVERVIEW, STATS
 
 OTHERS = {
     "dkron agent": "a node",
+    "dkron mcp": "speaks a protocol: its own tests",
     "dkron service install": "changes the machine: its own tests",
     "dkron job try": "prints the job's output: the guide to scripts runs it",
     "dkron service uninstall": "changes the machine: its own tests",

@@ -41,8 +41,8 @@ def test_the_table_names_each_cause_once(dkron: Dkron, monkeypatch: pytest.Monke
     assert result.code == 1
     assert result.out.splitlines() == [
         "JOB      STATUS   RUNS   AGREED  BOTH  SHIFTED  WHY",
-        "backup   differs  there     21h              2  earlier by 1h: time zone",
-        "report   differs  there     21h              2  earlier by 1h: time zone",
+        "backup   differs  there                      2  earlier by 1h: time zone",
+        "report   differs  there                      2  earlier by 1h: time zone",
         "cleanup  green    there      2d     2",
         "",
         "backup, report",
