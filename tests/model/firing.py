@@ -29,12 +29,12 @@ from tests.model.world import (
     STARTING,
     TOLD,
     UNORDERED,
-    Batch,
     Leader,
     Node,
     Promise,
     Record,
     Rule,
+    Step,
     World,
     behind,
     put,
@@ -150,7 +150,7 @@ class Firing(Model[World]):
     def _plan(self, world: World, leader: Leader, fire: int, record: Record, *, order: bool = False) -> World:
         upto, number = max(leader.upto, fire + 1), 1 if leader.current else -2
         early = order and not self.has(Rule.COMMIT_FIRST)
-        step = Batch(leader.epoch, upto, fire, record, order and not early, number, leader.current)
+        step = Step(leader.epoch, upto, fire, record, order and not early, number, leader.current)
         records, archived = put(leader.records, fire, record), leader.archived - {fire}
         world = world.lead(leader, step=step, upto=upto, records=records, archived=archived)
         return self._order(world, leader, step) if early else world
@@ -189,7 +189,7 @@ class Firing(Model[World]):
 
     # ---- commits
 
-    def _commits(self, world: World, leader: Leader, step: Batch) -> Steps:
+    def _commits(self, world: World, leader: Leader, step: Step) -> Steps:
         who = f"leader {leader.epoch}"
         if self._guarded(world, step):
             yield Next(f"{who} commits", self._committed(self._write(world, step), leader, step))
@@ -202,11 +202,11 @@ class Firing(Model[World]):
         elif self.has(Rule.COMMIT_NUMBER):
             yield Next(f"{who} finds its commit written", self._committed(world, leader, step))
 
-    def _guarded(self, world: World, step: Batch) -> bool:
+    def _guarded(self, world: World, step: Step) -> bool:
         epoch_holds = step.epoch == world.epoch or not self.has(Rule.EPOCH_GUARD)
         return epoch_holds and (step.current or not self.has(Rule.CURSOR_GUARD))
 
-    def _write(self, world: World, step: Batch) -> World:
+    def _write(self, world: World, step: Step) -> World:
         if not self._guarded(world, step):
             return world
         old, new = world.records[step.fire], step.record.state
@@ -224,7 +224,7 @@ class Firing(Model[World]):
         late = world.late and behind(world.late, step.number)
         return world._replace(upto=step.upto, records=put(world.records, step.fire, step.record), late=late)
 
-    def _committed(self, world: World, leader: Leader, step: Batch) -> World:
+    def _committed(self, world: World, leader: Leader, step: Step) -> World:
         """The leader learns that its step was written."""
         if step.order:
             return world.lead(leader, step=step._replace(committed=True, number=0), current=True)
@@ -252,7 +252,7 @@ class Firing(Model[World]):
 
     # ---- sessions
 
-    def _order(self, world: World, leader: Leader, step: Batch) -> World:
+    def _order(self, world: World, leader: Leader, step: Step) -> World:
         number = step.record.node
         return world.send(number, (step.fire, step.record.spool)) if world.in_session(leader, number) else world
 

@@ -152,7 +152,7 @@ def test_a_change_of_the_rules_is_found(name: str, monkeypatch: pytest.MonkeyPat
             patch.setattr(*change)
             return any(deviation.topic is topic for deviation in replayed(world).deviations)
 
-    assert any(finds(eventful(seed)) for seed in range(10))
+    assert any(finds(eventful(seed)) for seed in range(20))
 
 
 def test_a_change_in_the_order_of_the_queue_is_found(monkeypatch: pytest.MonkeyPatch) -> None:

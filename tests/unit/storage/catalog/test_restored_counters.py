@@ -15,7 +15,7 @@ async def test_a_new_job_has_them_at_once() -> None:
     async with server(MemoryData()) as (_, mirror, jobs):
         await jobs.put(JOB, by="me", state=BACKUP)
         assert mirror.states["a"].value.success_count == 5
-        assert (await jobs.list_edits("a"))[-1].restored is None
+        assert (await jobs.list_edits("a"))[-1].restored == BACKUP  # It tells the leader which fires are decided.
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.features.migration.importer.imported_job import with_target_tags
 from dkronpy.features.migration.model.migration import CronKind
 from dkronpy.features.migration.sources.cron.importer import Crontab, read_crontabs
@@ -23,7 +24,7 @@ def load(
     named, gone = match_jobs(found, jobs.values(), CrontabImportScope([name], tags, prefix))
     for job in named:
         if not job.problem:
-            jobs.setdefault(job.name, valid_job(job.document).to_document())
+            jobs.setdefault(job.name, valid_job(job.document, Dialect.FOREIGN).to_document())
     commands = (job.document["metadata"]["imported_command"] if job.document else job.problem for job in named)
     return dict(zip(commands, (job.name for job in named), strict=True)), [job.name for job in gone]
 
