@@ -238,7 +238,8 @@ def test_forbid_survives_a_crash_until_the_run_ends(agent: Agent, witness: Witne
     assert events == ["begin", "end"] * (len(events) // 2)
     times = [int(line.split()[1]) for line in witness.lines()]
     assert times == sorted(times)
-    assert set(outcomes()) <= {("success", ""), ("skipped", "overlap")}
+    # A fire may still have been waiting behind the late ones when the job was disabled.
+    assert set(outcomes()) <= {("success", ""), ("skipped", "overlap"), ("skipped", "disabled")}
     assert outcomes()["success", ""] == len(events) // 2
 
 
