@@ -1537,6 +1537,8 @@ paths:
               properties:
                 name: {type: string, nullable: true, description: 'If given, the name in the path.'}
                 max: {type: integer, minimum: 1, maximum: 100000, default: 1}
+                per_node: {type: boolean, default: false, description: 'Count on each node, instead of in the whole cluster. Runs in flight
+                    keep the old way of counting.'}
                 description: {type: string, nullable: true, maxLength: 1000}
       responses:
         '200':
@@ -6537,6 +6539,20 @@ components:
         same_node: {type: boolean, nullable: true, description: 'Runs the job on each node where its parent''s run has ended as required,
             and waits for one that is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly
             one parent, or `on`.'}
+        rollout:
+          type: object
+          properties:
+            at_once:
+              anyOf:
+              - {type: integer, minimum: 1, nullable: true}
+              - {type: string, pattern: '^(100|[1-9][0-9]?) ?%$'}
+              description: A number of nodes, or a percentage of the run's nodes such as `25%`, which is rounded down to at least one.
+              x-default: 1
+            stop_after: {type: integer, maximum: 1000000, minimum: 1, nullable: true, description: 'The number of failed nodes after which
+                those that still wait are skipped. By default, the rollout goes on.'}
+          nullable: true
+          description: 'Lets the nodes of a run take turns, in the order of their names. A run keeps the values that it began with. If you
+            omit this field, the stored value is kept: `null` removes it.'
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
@@ -6680,7 +6696,7 @@ components:
           maxItems: 10
           nullable: true
           description: Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last retry
-            has ended. The groups must exist.
+            has ended. On each node, it also needs a slot in every group that counts for each node. The groups must exist.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
             they wait for a concurrency group, or when the cluster is behind.'}
         wait_for_target: {type: string, nullable: true, description: 'How long a run waits for a node with the job''s tags. With `0s`, it
@@ -6807,6 +6823,20 @@ components:
         same_node: {type: boolean, nullable: true, description: 'Runs the job on each node where its parent''s run has ended as required,
             and waits for one that is away. A run that you start by hand gets the node where the parent ran last. The job needs exactly
             one parent, or `on`.'}
+        rollout:
+          type: object
+          properties:
+            at_once:
+              anyOf:
+              - {type: integer, minimum: 1, nullable: true}
+              - {type: string, pattern: '^(100|[1-9][0-9]?) ?%$'}
+              description: A number of nodes, or a percentage of the run's nodes such as `25%`, which is rounded down to at least one.
+              x-default: 1
+            stop_after: {type: integer, maximum: 1000000, minimum: 1, nullable: true, description: 'The number of failed nodes after which
+                those that still wait are skipped. By default, the rollout goes on.'}
+          nullable: true
+          description: 'Lets the nodes of a run take turns, in the order of their names. A run keeps the values that it began with. If you
+            omit this field, the stored value is kept: `null` removes it.'
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
@@ -6950,7 +6980,7 @@ components:
           maxItems: 10
           nullable: true
           description: Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last retry
-            has ended. The groups must exist.
+            has ended. On each node, it also needs a slot in every group that counts for each node. The groups must exist.
         priority: {type: integer, maximum: 100, minimum: -100, nullable: true, description: 'Runs with the highest priority go first when
             they wait for a concurrency group, or when the cluster is behind.'}
         wait_for_target: {type: string, nullable: true, description: 'How long a run waits for a node with the job''s tags. With `0s`, it
@@ -7035,8 +7065,8 @@ components:
       description: A job with its state.
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
-        starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, same_node, retry,
-        approval, chain, first_step, 'on', nothing_to_do, catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention,
+        starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, same_node, rollout,
+        retry, approval, chain, first_step, 'on', nothing_to_do, catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention,
         notify, grace, expected, parameters, notes, intended, source, removed_from, created_at, updated_at, running, waiting, missed_count,
         last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage, applied_set, pruned]
       properties:
@@ -7104,6 +7134,16 @@ components:
         shadow: {type: boolean}
         every_node: {type: boolean, nullable: true}
         same_node: {type: boolean}
+        rollout:
+          type: object
+          properties:
+            at_once:
+              anyOf:
+              - {type: integer}
+              - {type: string}
+            stop_after: {type: integer, nullable: true}
+          nullable: true
+          required: [at_once, stop_after]
         retry:
           type: object
           properties:
@@ -8836,10 +8876,12 @@ components:
     ConcurrencyGroup:
       type: object
       description: A concurrency group. Its lists only have the runs of jobs that your roles show.
-      required: [name, max, description, defined, updated_at, updated_by, source, removed_from, running, waiting, running_count, waiting_count]
+      required: [name, max, per_node, description, defined, updated_at, updated_by, source, removed_from, running, waiting, running_count,
+        waiting_count]
       properties:
         name: {type: string}
         max: {type: integer, description: How many runs may be in flight at once.}
+        per_node: {type: boolean, description: 'Whether `max` applies on each node, instead of in the whole cluster.'}
         description: {type: string}
         defined: {type: boolean, description: False if imported or older jobs name the group but it has no definition. It then allows one
             run.}
@@ -9082,8 +9124,8 @@ components:
         reason:
           type: string
           enum: ['', overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full,
-            cancelled, deleted, no_report, disabled, shadow, missing_data, blocked, not_needed, nothing_to_do, approval, rejected, no_answer,
-            job_changed, catching_up, unknown_outcome]
+            rollout, rollout_stopped, cancelled, deleted, no_report, disabled, shadow, missing_data, blocked, not_needed, nothing_to_do,
+            approval, rejected, no_answer, job_changed, catching_up, unknown_outcome]
           description: Why it was skipped or missed, or what it is waiting for.
         trigger:
           type: string

@@ -477,11 +477,19 @@ class AsyncClient:
         return await self._read(f"/v1/groups/{_escape(name)}")
 
     async def define_group(
-        self, name: str, places: int, description: str = "", *, take: bool = False, etag: str = "", create: bool = False
+        self,
+        name: str,
+        places: int,
+        description: str = "",
+        *,
+        take: bool = False,
+        etag: str = "",
+        create: bool = False,
+        per_node: bool = False,
     ) -> shapes.ConcurrencyGroup:
-        """Create or change a group that allows `places` runs at once. `take` detaches a group that a directory on the
-        servers defines. `etag` and `create` are as for `put_job`."""
-        body = {"max": places, "description": description}
+        """Create or change a group that allows `places` runs at once, in the cluster or `per_node`. `take` detaches a
+        group that a directory on the servers defines. `etag` and `create` are as for `put_job`."""
+        body = {"max": places, "description": description} | ({"per_node": True} if per_node else {})
         query = {"take": "true"} if take else None
         return await self._request(
             "PUT", f"/v1/groups/{_escape(name)}", query=query, body=body, headers=_conditions(etag, create)

@@ -420,6 +420,8 @@ class ConcurrencyGroup(TypedDict):
     name: str
     max: int
     """How many runs may be in flight at once."""
+    per_node: bool
+    """Whether `max` applies on each node, instead of in the whole cluster."""
     description: str
     defined: bool
     """False if imported or older jobs name the group but it has no definition. It then allows one run."""
@@ -604,8 +606,9 @@ class Execution(TypedDict):
     reason: str
     """Why it was skipped or missed, or what it is waiting for. Values: empty, `overlap`, `paused`, `excluded`,
     `no_target`, `outside_window`, `superseded`, `not_wanted`, `too_many_targets`, `queue_full`, `group_full`,
-    `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`, `blocked`, `not_needed`, `nothing_to_do`,
-    `approval`, `rejected`, `no_answer`, `job_changed`, `catching_up`, `unknown_outcome`."""
+    `rollout`, `rollout_stopped`, `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`, `blocked`,
+    `not_needed`, `nothing_to_do`, `approval`, `rejected`, `no_answer`, `job_changed`, `catching_up`,
+    `unknown_outcome`."""
     trigger: str
     """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
     trigger_type: str
@@ -839,6 +842,7 @@ class Job(TypedDict):
     shadow: bool
     every_node: bool | None
     same_node: bool
+    rollout: dict[str, Any] | None
     retry: dict[str, Any]
     approval: dict[str, str] | None
     chain: str
@@ -1614,6 +1618,9 @@ class JobInput(TypedDict, total=False):
     same_node: bool | None
     """Runs the job on each node where its parent's run has ended as required, and waits for one that is away. A run
     that you start by hand gets the node where the parent ran last. The job needs exactly one parent, or `on`."""
+    rollout: Mapping[str, Any]
+    """Lets the nodes of a run take turns, in the order of their names. A run keeps the values that it began with. If
+    you omit this field, the stored value is kept: `null` removes it."""
     metadata: Mapping[str, Any]
     """Your own labels, for filters and folders. The dashboard shows URLs as links."""
     retries: int | None
@@ -1663,7 +1670,8 @@ class JobInput(TypedDict, total=False):
     """How many of the job's runs may wait at a time. Further runs are skipped."""
     concurrency_groups: Sequence[Any]
     """Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last
-    retry has ended. The groups must exist."""
+    retry has ended. On each node, it also needs a slot in every group that counts for each node. The groups must
+    exist."""
     priority: int | None
     """Runs with the highest priority go first when they wait for a concurrency group, or when the cluster is behind."""
     wait_for_target: str | timedelta

@@ -19,7 +19,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ExecutionStatus, Inventory
-from dkronpy.core.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
+from dkronpy.core.model.records import Backfill, ConcurrencyGroup, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.batch import Batch
@@ -71,6 +71,7 @@ class Records:
     cursor: Cursor | None = None
     pause: Pause | None = None
     limits: dict[str, int] = field(default_factory=dict)
+    per_node: set[str] = field(default_factory=set)
     calendars: dict[str, CalendarRecord] = field(default_factory=dict)
     backfills: dict[str, Backfill] = field(default_factory=dict)
     channels: dict[str, Channel] = field(default_factory=dict)
@@ -187,11 +188,12 @@ class World:
         self.store.kills[key] = by
         self._watched(lambda scheduler: scheduler.inbox.kills.append((key, by)))
 
-    def limit(self, group: str, places: int) -> None:
+    def limit(self, group: str, places: int, *, per_node: bool = False) -> None:
         """Define a concurrency group."""
         self.store.limits[group] = places
+        (self.store.per_node.add if per_node else self.store.per_node.discard)(group)
         if self.scheduler is not None:
-            self.scheduler.queue.set_limit(group, places)
+            self.scheduler.set_group(group, ConcurrencyGroup(places, per_node=per_node))
 
     def pause(self, on: bool) -> None:
         old = self.store.pause
@@ -255,6 +257,7 @@ class World:
                 cursor=store.cursor or Cursor(self.leader_now),
                 pause=store.pause,
                 group_limits=dict(store.limits),
+                per_node_groups=store.per_node,
                 calendars=dict(store.calendars),
                 backfills=dict(store.backfills),
                 dependents={key: record.children for key, record in store.runs.items() if record.children},

@@ -48,6 +48,6 @@ def _describe_progress(run: Execution, now: TimeNs) -> str:
 
 
 def _describe_wait(run: Execution, now: TimeNs) -> str:
-    if run.is_waiting:
+    if run.is_waiting or run.awaits_slot:
         return f"waiting {format_time(run.decided, now)}: {explain_reason(run)}"
     return f"attempt {run.attempt} on {run.node} {format_time(run.not_before, now)}"

@@ -30,7 +30,7 @@ from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.calendars import parse_calendar
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.file_checks import check_job
-from dkronpy.api.jobs.placement import Placements, PlacementSchema, refusal_warnings, with_default_nodes
+from dkronpy.api.jobs.placement import Placements, PlacementSchema, node_warnings, with_default_nodes
 from dkronpy.api.jobs.rename import check_rename, rename_job
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
@@ -376,7 +376,7 @@ async def validate_jobs(
         parts = await asyncio.to_thread(order, lambda name: f"jobs.{indexes[name]}", indexes, visibility.sees_parent)
     except SpecError as error:
         raise SpecError(errors + error.errors) from None
-    node_warnings = refusal_warnings(context.services)
+    warnings_about_nodes = node_warnings(context.services)
     definitions = ChainMap(jobs, context.services.mirror.definitions)
     async for name in cooperatively(chain.from_iterable(parts)):  # Parents come first.
         plan = checked[name]
@@ -386,7 +386,7 @@ async def validate_jobs(
             )
         except SpecError as error:
             errors += [(f"jobs.{indexes[name]}.{field}", message) for field, message in error.errors]
-        for warning in node_warnings(plan.job):
+        for warning in warnings_about_nodes(plan.job):
             plan.warn(*warning)
     if errors:
         raise SpecError(errors[: validation.MAX_ERRORS])

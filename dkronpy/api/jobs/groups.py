@@ -22,7 +22,10 @@ from dkronpy.core.values.scalars import as_int
 
 _GroupName = Annotated[str, InPath({**STRING, "pattern": "^[- A-Za-z0-9_+.:@]{1,64}$"})]
 _MAX_SCHEMA: Final = {"type": "integer", "minimum": 1, "maximum": MAX_SLOTS, "default": 1}
-_BODY_SCHEMA: Final = object_of(name=NULLABLE_STRING, max=_MAX_SCHEMA, description=NOTE_SCHEMA)
+_PER_NODE_SCHEMA: Final = {"type": "boolean", "default": False}
+_BODY_SCHEMA: Final = object_of(
+    name=NULLABLE_STRING, max=_MAX_SCHEMA, per_node=_PER_NODE_SCHEMA, description=NOTE_SCHEMA
+)
 _Runs = dict[tuple[str, int], Execution]
 """One execution of each run, by the job's name and the run's id."""
 
@@ -43,6 +46,8 @@ class ConcurrencyGroupSchema(msgspec.Struct, frozen=True):
     name: str
     max: int
     """How many runs may be in flight at once."""
+    per_node: bool
+    """Whether `max` applies on each node, instead of in the whole cluster."""
     description: str
     defined: bool
     """False if imported or older jobs name the group but it has no definition. It then allows one run."""
@@ -87,6 +92,7 @@ class GroupRoutes(ContextResource, tag="groups"):
         slots that they hold.
 
         name: If given, the name in the path.
+        per_node: Count on each node, instead of in the whole cluster. Runs in flight keep the old way of counting.
         200: The group, as changed.
         201: The new group."""
         parse_field("name", check_group_name, name)
@@ -94,7 +100,11 @@ class GroupRoutes(ContextResource, tag="groups"):
             raise invalid("name", f"must be {name!r}, as in the path")
         slots = validate_count("max", as_int(body.get("max", 1)), MAX_SLOTS)
         description = parse_field("description", parse_note, body.get("description"))
-        created = await self._catalog.groups.define(name, slots, description, by=author_of(request), take=take)
+        if not isinstance(per_node := body.get("per_node", False), bool):
+            raise invalid("per_node", "must be true or false")
+        created = await self._catalog.groups.define(
+            name, slots, description, by=author_of(request), take=take, per_node=per_node
+        )
         group = self._describe(name, self._visibility_of(request), *self._find_runs())
         return respond(request, group, status=201 if created else 200)
 
@@ -117,6 +127,9 @@ class GroupRoutes(ContextResource, tag="groups"):
         waiting: dict[str, _Runs] = {}
         for execution in self._mirror.in_flight():
             run = (execution.job, execution.run_id)
+            if execution.awaits_slot or execution.holds_node_slots:
+                for name in execution.node_groups:
+                    (waiting if execution.awaits_slot else holding).setdefault(name, {})[run] = execution
             if execution.concurrency_group:
                 holding.setdefault(execution.concurrency_group, {})[run] = execution
             elif (
@@ -138,6 +151,7 @@ class GroupRoutes(ContextResource, tag="groups"):
         return ConcurrencyGroupSchema(
             name=name,
             max=group.max,
+            per_node=group.per_node,
             description=group.description,
             defined=found is not None,
             updated_at=time_or_null(group.since),

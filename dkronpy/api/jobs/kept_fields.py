@@ -6,15 +6,16 @@ from typing import Any, Final
 from dkronpy.core.model.job import Job
 
 _MEMBERSHIP: Final = ("chain", "first_step", "on")
-KEPT_FIELDS: Final = ("approval", *_MEMBERSHIP)
+_SAFEGUARDS: Final = ("approval", "rollout")
+KEPT_FIELDS: Final = (*_SAFEGUARDS, *_MEMBERSHIP)
 
 
 def with_kept_fields(data: dict[str, Any], old: Job | None) -> dict[str, Any]:
-    """Return a job's JSON object with the `old` job's approval and place in a chain, unless it names them."""
-    if old is None or not (old.approval or old.chain):
+    """Return a job's JSON object with the `old` job's `KEPT_FIELDS`, unless it names them."""
+    if old is None or not (old.approval or old.rollout or old.chain):
         return data
     shown = old.to_document()
-    kept = KEPT_FIELDS if data.get("chain", old.chain) == old.chain else ("approval",)
+    kept = KEPT_FIELDS if data.get("chain", old.chain) == old.chain else _SAFEGUARDS
     return {field: shown[field] for field in kept} | data
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from difflib import get_close_matches
+from functools import cache
 
 import msgspec
 from msgspec.structs import replace
@@ -124,6 +125,26 @@ class Placements:
                 nearest = get_close_matches(tag, self._tags, 1)
                 return f"no node has the tag {tag}" + (f" (the nearest is {nearest[0]})" if nearest else "")
         return f"no node has {' and '.join(wanted)} together"
+
+
+def node_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
+    """Return a function that gives the warnings of a saved job that depend on its nodes, as (field, message)."""
+    refusals = refusal_warnings(services)
+    candidates = cache(lambda: candidates_of(services))
+    groups = services.mirror.concurrency_groups
+
+    def warnings(job: Job) -> list[tuple[str, str]]:
+        names = [name for name in job.concurrency_groups if not (name in groups and groups[name].value.per_node)]
+        if not names or job.rollout or "concurrency_groups" in job.intended:
+            return refusals(job)
+        fit = candidates().for_job(job)
+        if (nodes := min(fit.limit, len(fit.alive))) < 2:
+            return refusals(job)
+        fact = f"{join_names_with_verb(names, 'counts', 'count')} runs, and each run starts on {nodes} nodes at once"
+        fix = "Write rollout: {at_once: 1}, let the group count per node, or write intended: [concurrency_groups]"
+        return [("concurrency_groups", f"{fact}. {fix}")]
+
+    return warnings
 
 
 def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:

@@ -23,7 +23,7 @@ from dkronpy.api.base.trace_context import traceparent_of
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
 from dkronpy.api.jobs.dialects import Dialect, is_short
 from dkronpy.api.jobs.folders import JobFilters, folders_by
-from dkronpy.api.jobs.placement import refusal_warnings, with_default_nodes
+from dkronpy.api.jobs.placement import node_warnings, with_default_nodes
 from dkronpy.api.jobs.validation import (
     apply_job_patch,
     find_last_fire_warnings,
@@ -301,7 +301,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         """Respond with the job, the run that was triggered for it, and warnings."""
         stored = written.job
         last_fire_warnings = find_last_fire_warnings(stored.value, self._context.exclusions)
-        warnings = [*warnings, *last_fire_warnings, *refusal_warnings(self._services)(stored.value)]
+        warnings = [*warnings, *last_fire_warnings, *node_warnings(self._services)(stored.value)]
         body = _extend_job_json(self._context.job_body(request, stored), written.run_id, warnings)
         name = stored.value.name
         location = f"/v1/jobs/{name if name.isascii() else quote(name)}"

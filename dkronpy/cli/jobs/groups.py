@@ -1,6 +1,6 @@
 """`dkron group …`: concurrency groups, which limit how many runs of several jobs are in flight at once."""
 
-from argparse import Namespace
+from argparse import BooleanOptionalAction, Namespace
 from typing import TYPE_CHECKING
 
 from dkronpy.client import NotFound
@@ -18,11 +18,12 @@ def add_commands(commands: CommandParser) -> None:
     group.add_command("list", list_groups, "list concurrency groups, with the jobs that run and wait")
     show = group.add_command("show", show_group, "show a concurrency group")
     define = group.add_command("set", define_group, "create or change a concurrency group")
-    define.details = "Jobs join a group by naming it in concurrency_groups. Without --description, it keeps its own."
-    define.examples = ["dkron group set database --max 3"]
+    define.details = "Jobs join a group by naming it in concurrency_groups. It keeps what you leave out."
+    define.examples = ["dkron group set database --max 3", "dkron group set backups --max 1 --per-node"]
     define.add_argument(
         "--max", type=int, required=True, metavar="NUMBER", help="the maximum number of concurrent runs"
     )
+    define.add_argument("--per-node", action=BooleanOptionalAction, help="count on each node, not in the cluster")
     define.add_argument("--description", metavar="TEXT", help="what the group is for")
     delete = group.add_command("delete", undefine_group, "delete a concurrency group that no job uses")
     for command in (define, delete):
@@ -33,11 +34,11 @@ def add_commands(commands: CommandParser) -> None:
 
 _LISTING = Listing(
     Column("NAME", "name", keep_whole=True),
-    Column("MAX", lambda group: str(group["max"])),
+    Column("MAX", lambda group: f"{group['max']}{' per node' if group.get('per_node') else ''}"),
     Column("RUNNING", lambda group: _format_jobs(group["running"], group.get("running_count", 0))),
     Column("WAITING", lambda group: _format_jobs(group["waiting"], group.get("waiting_count", 0))),
     Column("DESCRIPTION", lambda group: group["description"] if group["defined"] else "(not defined)"),
-    keys="name max defined running waiting description",
+    keys="name max per_node defined running waiting description",
 )
 
 
@@ -52,15 +53,18 @@ def show_group(context: CommandContext, arguments: Namespace) -> None:
 def define_group(context: CommandContext, arguments: Namespace) -> None:
     try:
         old, etag = context.client.read_group(arguments.group)
-        is_new, description = not old["defined"], old["description"]
+        is_new, description, per_node = not old["defined"], old["description"], old.get("per_node", False)
     except NotFound:
-        is_new, description, etag = True, "", ""
+        is_new, description, per_node, etag = True, "", False, ""
     if arguments.description is not None:
         description = arguments.description
+    if arguments.per_node is not None:
+        per_node = arguments.per_node
     group = context.client.define_group(
-        arguments.group, arguments.max, description, take=arguments.detach, etag=etag, create=is_new
+        arguments.group, arguments.max, description, per_node=per_node, take=arguments.detach, etag=etag, create=is_new
     )
-    context.output.print_result(group, f"Group {arguments.group} allows {pluralize(group['max'], 'run')} at once.")
+    limit = f"{pluralize(group['max'], 'run')} at once{' on each node' if per_node else ''}"
+    context.output.print_result(group, f"Group {arguments.group} allows {limit}.")
 
 
 def undefine_group(context: CommandContext, arguments: Namespace) -> None:

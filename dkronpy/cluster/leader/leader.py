@@ -29,7 +29,7 @@ from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
 from dkronpy.core.model.runs.execution import ExecutionKey, OutputChunk
 from dkronpy.core.planner.batch import Batch, PendingDispatch
-from dkronpy.core.planner.missing_nodes import awaits_its_node
+from dkronpy.core.planner.missing_nodes import awaits_its_node, contact_limit
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.results.executions import OUT_OF_CONTACT_ERROR
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -379,12 +379,12 @@ class Leader:
         permission to start runs has expired."""
         if not self.sessions.may_lack_nodes:
             return
-        lost_after = self._resources.lost_after / 1e9
         connected = self.sessions.current()
         unreachable = [execution for execution in self._scheduler.runs.dispatched() if execution.node not in connected]
         self.sessions.may_lack_nodes = bool(unreachable)
         for execution in unreachable:
-            overdue = self.sessions.seconds_disconnected(execution.node) > lost_after
+            limit = contact_limit(self._scheduler, execution, self._resources.lost_after)
+            overdue = self.sessions.seconds_disconnected(execution.node) > limit / 1e9
             if overdue and not awaits_its_node(self._scheduler, execution):
                 self._scheduler.inbox.lost.append((execution.key, OUT_OF_CONTACT_ERROR))
                 self._wake.set()

@@ -100,7 +100,7 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
         case "settings":
             scheduler.env = {} if new is None else new.env
         case "groups":
-            scheduler.queue.set_limit(unquote(name), None if new is None else new.max)
+            scheduler.set_group(unquote(name), new)
         case "timezone" | "renames":
             return True
         case _:
@@ -199,7 +199,8 @@ def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs)
         node_limits=mirror.node_limits,
         roster={name: record.value for name, record in mirror.table(mirror.keys.roster).items()},
         reports_sent=frozenset(run.executions[index].key for run in run_records for index in run.reports_sent),
-        group_limits={name: run_id.value.max for name, run_id in mirror.concurrency_groups.items()},
+        group_limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},
+        per_node_groups=[name for name, group in mirror.concurrency_groups.items() if group.value.per_node],
     )
 
 

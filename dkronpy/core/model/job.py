@@ -17,6 +17,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.parameter import Parameter, find_parameter_problems
 from dkronpy.core.model.retention import JobRetention
+from dkronpy.core.model.rollout import Rollout
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR, needs_this_release
 from dkronpy.core.options.hidden_options import hidden_executor_options, mask_hidden_options
 from dkronpy.core.options.option_texts import options_as_text
@@ -272,6 +273,9 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     same_node: bool = False
     """Runs the job on each node where its parent's run has ended as required, and waits for one that is away. A run
     that you start by hand gets the node where the parent ran last. The job needs exactly one parent, or `on`."""
+    rollout: Rollout | None = None
+    """Lets the nodes of a run take turns, in the order of their names. A run keeps the values that it began with. If
+    you omit this field, the stored value is kept: `null` removes it."""
     metadata: ValueMap = {}
     """Your own labels, for filters and folders. The dashboard shows URLs as links."""
     retries: Annotated[int, Field(ge=0, le=MAX_RETRIES)] = 0
@@ -328,7 +332,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """How many of the job's runs may wait at a time. Further runs are skipped."""
     concurrency_groups: Annotated[List[GroupName], Field(max_length=MAX_CONCURRENCY_GROUPS)] = ()
     """Limits shared with other jobs. A run waits for a slot in any one of these groups, and holds it until its last
-    retry has ended. The groups must exist."""
+    retry has ended. On each node, it also needs a slot in every group that counts for each node. The groups must
+    exist."""
     priority: Annotated[int, Field(ge=-100, le=100)] = 0
     """Runs with the highest priority go first when they wait for a concurrency group, or when the cluster is behind."""
     wait_for_target: Seconds = 0
@@ -383,7 +388,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     def is_fenced(self) -> bool:
         """Whether the job has a field that the last release must not ignore, and so is stored with `FENCE_TAG`."""
         has_new_limits = any(parameter.has_new_limits for parameter in self.parameters)
-        return bool(self.chain or self.nothing_to_do or has_new_limits) or needs_this_release(
+        return bool(self.chain or self.nothing_to_do or self.rollout or has_new_limits) or needs_this_release(
             self.executor, self.executor_config
         )
 
@@ -514,7 +519,7 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
     """Yield (field, message) for each field that conflicts with another."""
     if job.is_external:
         parents = "parent_job" if job.parent_job else "depends_on"
-        for field in (parents, "retries", "concurrency_groups", "approval", "nothing_to_do"):
+        for field in (parents, "retries", "concurrency_groups", "approval", "nothing_to_do", "rollout"):
             if getattr(job, field):
                 yield field, "can't be used with the executor external: dkronpy doesn't start the job"
     elif not (schedule_optional or job.schedule or job.schedules or job.parents):

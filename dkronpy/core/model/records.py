@@ -208,7 +208,7 @@ class ApprovalAnswer(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class ConcurrencyGroup(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A cluster-wide limit on the runs in flight of all jobs that name the group."""
+    """A limit on the runs in flight of all jobs that name the group: in the cluster, or `per_node`."""
 
     max: int = 1
     description: str = ""
@@ -218,6 +218,7 @@ class ConcurrencyGroup(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     """The directory on the servers that defines the group; empty if there is none. Only its files can change it."""
     removed_from: str = ""
     """The directory from which the group was removed at `since`; empty if there is none."""
+    per_node: bool = False
 
 
 DEFAULT_GROUP_SLOTS = ConcurrencyGroup().max

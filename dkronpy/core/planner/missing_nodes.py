@@ -20,6 +20,7 @@ from dkronpy.core.model.runs.execution import (
     ExecutionState,
     Obstacle,
     Reason,
+    SlotLimits,
     Trigger,
     parse_execution_id,
 )
@@ -30,11 +31,13 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, catchup_window, next_fire
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
-from dkronpy.core.values.units import DurationNs, TimeNs
+from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.util.plain_text import join_names, join_with_and
 
 MAX_FIRES_AWAITING_NODE: Final = 1000
 """How many of a job's fires can wait for a node. When there are more, the oldest are given up."""
+ROLLOUT_LOST_AFTER_NS: Final = 30 * MINUTE
+"""A node of a rollout may reboot in its job. It keeps its slot for at least this long, before it counts as failed."""
 _MAX_NODES_WITHOUT_SIZE_CHECK: Final = 50
 """A run on this many nodes always fits into one record of the store."""
 _MAX_LISTED_NODES: Final = 5
@@ -88,9 +91,10 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
         if away and (needs_all or not nodes):
             return [], Blocker(Reason.NO_TARGET, absent_nodes=away)
     elif matches.has_choice:
-        nodes = matches.pick(
-            scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now) | scheduler.load.busy_nodes
-        )
+        avoided = scheduler.nodes.deprioritized(job.name, scheduler.now) | scheduler.load.busy_nodes
+        if job.concurrency_groups and (groups := scheduler.queue.node_groups(job)):
+            avoided |= scheduler.runs.slots.find_crowded(groups, matches.in_session, matches.limit)
+        nodes = matches.pick(scheduler.rng, avoided)
     else:
         nodes = matches.pick(scheduler.rng)
     if not nodes:
@@ -121,7 +125,19 @@ def _max_nodes(job: Job, run: Execution | None, nodes: Sequence[str]) -> int:
     if run is None or len(nodes) <= _MAX_NODES_WITHOUT_SIZE_CHECK:
         return MAX_EXECUTIONS_PER_RUN
     group = max(job.concurrency_groups, key=len, default="")
-    return max_executions_for(replace(run, concurrency_group=group), nodes)
+    if job.rollout or group:  # Any group may count for each node.
+        limits = SlotLimits(len(nodes), len(nodes), job.concurrency_groups)
+        run = replace(run, concurrency_group=group, limits=limits, waited_for=Reason.GROUP_FULL)
+    return max_executions_for(run, nodes)
+
+
+def slot_limits(scheduler: SchedulerState, job: Job, run: Execution, nodes: int) -> SlotLimits | None:
+    """Return how a run on this number of nodes takes turns. A rerun's percentage includes the nodes it leaves out."""
+    groups = scheduler.queue.node_groups(job) if job.concurrency_groups else ()
+    if job.rollout is None:
+        return SlotLimits(groups=groups) if groups else None
+    kept = 0 if run.origin is None else len(run.origin.kept)
+    return SlotLimits(job.rollout.slots(nodes + kept), job.rollout.stop_after or 0, groups)
 
 
 def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picked: Sequence[str]) -> list[str]:
@@ -261,6 +277,13 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
         return execution.node in matches.awaited and scheduler.now < unsent_deadline(scheduler, job, execution)
     until = execution.fire + _node_wait_of(scheduler, job, execution)
     return scheduler.now < until and not matches.in_session and (execution.node, "") in matches.absent
+
+
+def contact_limit(scheduler: SchedulerState, execution: Execution, lost_after: DurationNs) -> DurationNs:
+    """Return how long an execution's node may be out of contact before the execution is lost."""
+    holds_rollout_slot = execution.limits is not None and execution.limits.at_once and execution.spool
+    is_awaited = holds_rollout_slot and execution.key not in scheduler.kills
+    return max(lost_after, ROLLOUT_LOST_AFTER_NS) if is_awaited else lost_after
 
 
 def waiting_placeholder(run: Execution, missing: Blocker, until: TimeNs) -> Execution:

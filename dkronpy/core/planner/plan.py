@@ -17,6 +17,7 @@ from dkronpy.core.planner.starting.attempts import enqueue_due_retries, resend_d
 from dkronpy.core.planner.starting.backfills import check_backfills
 from dkronpy.core.planner.starting.kills import apply_kills
 from dkronpy.core.planner.starting.queued import start_queued
+from dkronpy.core.planner.starting.rollouts import fill_slots
 from dkronpy.core.planner.starting.trials import plan_trials
 from dkronpy.core.planner.starting.triggers import enqueue_due_triggers
 from dkronpy.core.planner.turns import take_turns
@@ -88,6 +89,7 @@ def _check_waiting_runs(scheduler: SchedulerState, batch: Batch, now: TimeNs) ->
     apply_kills(scheduler, batch, now)
     end_outdated_requests(scheduler, batch, now)
     apply_answers(scheduler, batch, now)
+    fill_slots(scheduler, batch, now)
     resend_dispatches(scheduler, batch, now)
     start_queued(scheduler, batch, now)
     scheduler.hold.plan(batch, now)

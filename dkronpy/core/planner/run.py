@@ -2,7 +2,7 @@
 
 The store keeps a run as one record, so this module also tracks the record's size."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
@@ -30,7 +30,7 @@ class Run:
 
     __slots__ = (
         "_size", "archived", "concurrency_group", "dependents", "env", "executions", "external", "first", "job",
-        "origin", "reports_sent", "run_id",
+        "on_change", "origin", "reports_sent", "run_id",
     )  # fmt: skip
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
@@ -51,6 +51,8 @@ class Run:
         """Executions whose result is in the history."""
         self.reports_sent = _NO_KEYS
         """Executions whose reports were delivered or given up."""
+        self.on_change: Callable[[Run, Execution | None, Execution | None], None] | None = None
+        """Is called with the old and the new record of each execution that changes."""
 
     @property
     def record(self) -> RunRecord:
@@ -86,7 +88,8 @@ class Run:
     @property
     def is_complete(self) -> bool:
         """Whether every execution has ended and no retry is left."""
-        for execution in self.executions.values():  # noqa: SIM110  # faster than all(), on a hot path
+        # The last ones of a rollout end last.
+        for execution in reversed(self.executions.values()):  # noqa: SIM110  # faster than all(), on a hot path
             if not execution.state.is_final:
                 return False
         return True
@@ -159,6 +162,8 @@ class Run:
         self.archived.discard(key)
         if key in self.reports_sent and (old is None or old.without_details != execution.without_details):
             self.reports_sent -= {key}
+        if self.on_change is not None:
+            self.on_change(self, old, execution)
 
     def mark_reported(self, result: Execution) -> None:
         """Note that the reports of a result are done, unless another result has replaced it meanwhile."""
@@ -167,10 +172,13 @@ class Run:
             self.reports_sent |= {result.key}
 
     def remove(self, key: ExecutionKey) -> None:
-        self._size -= _size(self.executions.pop(key))
+        old = self.executions.pop(key)
+        self._size -= _size(old)
         self.first = next(iter(self.executions.values()), self.first)
         self.archived.discard(key)
         self.reports_sent -= {key}
+        if self.on_change is not None:
+            self.on_change(self, old, None)
 
     def drop_retried_executions(self) -> None:
         """Remove executions that the history holds and that a later attempt has replaced, oldest first."""

@@ -14,7 +14,7 @@ from operator import itemgetter
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.records import Backfill, ImportedRuns, TriggerRecord
+from dkronpy.core.model.records import Backfill, ConcurrencyGroup, ImportedRuns, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
 from dkronpy.core.planner.admission.control import AdmissionControl, Verdict
@@ -90,7 +90,7 @@ class SchedulerState(JobDefinitions):
         self.env = snapshot.env
         self.exclusions = Exclusions(snapshot.calendars)
         self.nodes = PlannerNodes(NodeLimitsRegistry(snapshot.node_limits, now), NodeRoster(snapshot.roster))
-        self.queue = RunQueue(snapshot.group_limits)
+        self.queue = RunQueue(snapshot.group_limits, snapshot.per_node_groups)
         self.runs = RunTable(self.queue)
         self.holds = HoldTimers()
         self.fair_queue = FairQueue()
@@ -215,6 +215,10 @@ class SchedulerState(JobDefinitions):
         elif progress is None or progress.since != backfill.since or not progress.ended:
             self.backfills[name] = backfill
 
+    def set_group(self, name: str, group: ConcurrencyGroup | None) -> None:
+        self.queue.set_limit(name, None if group is None else group.max, per_node=group is not None and group.per_node)
+        self.runs.slots.check_group(name)
+
     def wake_at(self, now: TimeNs) -> TimeNs | None:
         """Return when there may be something to plan, or None if only a new input can change that."""
         inbox = self.inbox
@@ -226,6 +230,8 @@ class SchedulerState(JobDefinitions):
         has_leftovers = may_adopt or self.nodes.has_unwritten or inbox.answers or self.queue.to_review
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
+            return now
+        if self.runs.slots.runs_to_check or self.runs.slots.lines_to_check:
             return now
         times = [self.fair_queue.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
         times += (self.holds.next_time, *map(self.next_edit_time, self.upcoming_edits))

@@ -35,6 +35,8 @@ SETTINGS_NAME: Final = "cluster"
 class _GroupDocument(Record, frozen=True, gc=False):
     max: Annotated[int, Field(ge=1, le=MAX_SLOTS)]
     """How many runs may be in flight at once."""
+    per_node: bool = False
+    """Whether `max` applies on each node, instead of in the whole cluster."""
     description: Text = ""
 
 
@@ -215,7 +217,8 @@ def _mark_changed_secrets(document: Json, changed: Iterable[str], present: Itera
 
 
 def _write_group(client: Client, name: str, new: Json, *, etag: str = "", create: bool = False) -> None:
-    client.define_group(name, new["max"], new.get("description") or "", etag=etag, create=create)
+    description = new.get("description") or ""
+    client.define_group(name, new["max"], description, per_node=bool(new.get("per_node")), etag=etag, create=create)
 
 
 def _write_settings(client: Client, _name: str, new: Json, **_conditions: object) -> None:

@@ -20,6 +20,9 @@ from tests.simulation.features.test_approvals import ApprovingWorld
 
 PARAMETERS = (Parameter("NIGHT", default="default"),)
 
+WAKE_UP_SEED = 35
+"""Here a queued step is woken by another run that ends in the same pass over the queue."""
+
 
 def step(name, *parents, **fields):
     depends_on = Dependency(tuple(Parent(each) if isinstance(each, str) else each for each in parents))
@@ -148,7 +151,7 @@ def is_met(run, outcome):
     return run.may_have_run and (outcome is ParentOutcome.COMPLETION or not run.succeeded)
 
 
-@pytest.mark.parametrize("seed", seeds(4, full=300))
+@pytest.mark.parametrize("seed", sorted({*seeds(4, full=300), WAKE_UP_SEED}))
 def test_each_step_of_a_chain_that_began_has_one_record(seed):
     assert check(*play(seed))[Reason.NOT_NEEDED]
 

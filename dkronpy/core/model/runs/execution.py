@@ -172,7 +172,7 @@ class ExecutionState(StrEnum):
     """The state of an execution. The last seven are final."""
 
     QUEUED = "queued"
-    """A retry waits until `not_before`, or a run (attempt 0, no node) waits because of its `reason`."""
+    """A retry waits until `not_before`. A run (attempt 0, no node) or a node's turn waits because of its `reason`."""
     DISPATCHED = "dispatched"
     """The execution is assigned to a node, which has not yet reported its start."""
     RUNNING = "running"
@@ -249,6 +249,10 @@ class Reason(StrEnum):
     """The job's queue is full."""
     GROUP_FULL = "group_full"
     """All slots in the job's concurrency groups are taken. Only waiting runs have this reason."""
+    ROLLOUT = "rollout"
+    """Other nodes of the run go first, because of the job's `rollout`. Only waiting executions have this reason."""
+    ROLLOUT_STOPPED = "rollout_stopped"
+    """As many nodes have failed as `rollout.stop_after` says, or the run was killed, before this node's turn."""
     CANCELLED = "cancelled"
     """The run was cancelled before it started."""
     DELETED = "deleted"
@@ -363,6 +367,16 @@ class RunApproval(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     comment: str = ""
 
 
+class SlotLimits(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defaults=True):
+    """What makes the nodes of a run take turns. It is fixed at the start, so that an edit can't release all at once."""
+
+    at_once: int = 0
+    """How many nodes may work at a time, or 0 without a rollout."""
+    stop_after: int = 0
+    groups: tuple[str, ...] = ()
+    """The job's concurrency groups that count for each node."""
+
+
 RECALLED_ERROR: Final = (
     "it was not started again, because its node had run it before; only the state of that run is known"
 )
@@ -451,6 +465,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     approval: RunApproval | None = None
     work: int = 0
     """In the first attempts of a run on several nodes, a checksum of the executor and options that it began with."""
+    limits: SlotLimits | None = None
 
     @property
     def key(self) -> ExecutionKey:
@@ -534,8 +549,11 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def delay(self) -> DurationNs | None:
-        """How late the run started. It is None before the start, for retries, and for backfills of past fires."""
+        """How late the run started. It is None before the start, for retries, for backfills of past fires, and for
+        the later nodes of a rollout."""
         if self.attempt != 1 or self.started is None or self.trigger is Trigger.BACKFILL:
+            return None
+        if self.waited_for == Reason.ROLLOUT:
             return None
         return max(self.started - (self.due or self.run_id), 0)
 
@@ -593,6 +611,21 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def is_waiting(self) -> bool:
         """Whether this is the placeholder of a run that waits for its turn or for a node, and has no node yet."""
         return self.state is ExecutionState.QUEUED and not self.attempt
+
+    @property
+    def awaits_slot(self) -> bool:
+        """Whether the execution has its node, and waits for its turn in a rollout or for a group's slot there."""
+        is_queued = self.state is ExecutionState.QUEUED and self.attempt > 0
+        return is_queued and self.reason in (Reason.ROLLOUT, Reason.GROUP_FULL)
+
+    @property
+    def holds_node_slots(self) -> bool:
+        """Whether it counts in its `node_groups`. A retry keeps the slots, unless it goes to another node."""
+        return not self.state.is_final and bool(self.spool or (self.attempt > 1 and not self.retry_of))
+
+    @property
+    def node_groups(self) -> tuple[str, ...]:
+        return () if self.limits is None else self.limits.groups
 
     @property
     def is_held(self) -> bool:

@@ -27,6 +27,8 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.TOO_MANY_TARGETS: "more nodes had the job's tags than a run can use: limit them with a count, as in web:10",
     Reason.QUEUE_FULL: "as many runs as the job's queue_limit allows were already waiting",
     Reason.GROUP_FULL: "all places in its concurrency groups are taken, or promised to runs that came first",
+    Reason.ROLLOUT: "other nodes of the rollout go first",
+    Reason.ROLLOUT_STOPPED: "the rollout was stopped",
     Reason.CANCELLED: "it was cancelled while it waited",
     Reason.DELETED: "the job was deleted while it waited",
     Reason.NO_REPORT: "no host reported a run in time",
@@ -69,7 +71,7 @@ _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Rea
 """The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
 _SELF_EXPLAINING_REASONS: Final = frozenset(
     {Reason.CANCELLED, Reason.EXCLUDED, Reason.NO_TARGET, Reason.MISSING_DATA, Reason.REJECTED}
-    | {Reason.BLOCKED, Reason.NOT_NEEDED}
+    | {Reason.BLOCKED, Reason.NOT_NEEDED, Reason.ROLLOUT_STOPPED}
 )
 """For these reasons, a skipped execution's `error` is already the whole explanation."""
 _EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}
@@ -137,6 +139,8 @@ def explain_reason(execution: Execution, name_run: Callable[[int], str] | None =
         return f"{describe_exclusion(obstacle.calendar)} {_EXCLUSION_TEXTS.get(execution.state, 'holds it back')}"
     if error and reason == Reason.JOB_CHANGED:
         return error
+    if execution.awaits_slot and reason == Reason.GROUP_FULL:
+        return f"all places in {' or '.join(execution.node_groups)} are taken on {execution.node}"
     if obstacle.full_groups and reason == Reason.GROUP_FULL:
         return f"all places in {', '.join(obstacle.full_groups)} are taken"
     if obstacle.ahead and name_run:
@@ -161,7 +165,7 @@ def advice_for_reason(reason: str) -> str:
 
 
 def explain_failure(execution: Execution) -> str:
-    if execution.state is ExecutionState.MISSED:
+    if not execution.state.may_have_run:
         return execution.error or explain_reason(execution)
     code = execution.exit_code
     if execution.error or code is None or execution.state is not ExecutionState.FAILED:

@@ -124,7 +124,8 @@ def end_execution(
     if killed_by is not None:
         if result.state is ExecutionState.KILLED:  # An empty name means that a newer run has replaced this one.
             result = replace(result, ended_by=killed_by, error=result.error if killed_by else REPLACED_ERROR)
-        elif result.state is ExecutionState.LOST:  # If its node returns, this is the sign to kill it after all.
+        elif result.state in (ExecutionState.LOST, ExecutionState.SKIPPED):
+            # If the node of a lost one returns, this is the sign to kill it after all.
             result = replace(result, ended_by=killed_by)
         scheduler.kills.forced.discard(result.key)
         batch.handled_requests.add(("kills", result.key))

@@ -153,5 +153,6 @@ def plan_retry(
         origin=failed.origin,
         concurrency_group=failed.concurrency_group,
         approval=failed.approval,
+        limits=failed.limits,
         retry_of="" if node == failed.node else failed.node,
     )

@@ -21,6 +21,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.concurrency import next_queued_run
 from dkronpy.core.planner.starting.decisions import dispatch_execution
 from dkronpy.core.planner.starting.gate import Refusal, ask_gate, find_reopening
+from dkronpy.core.planner.starting.slots import waits_for_slot
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires
 from dkronpy.core.values.units import MINUTE, TimeNs
 
@@ -43,8 +44,19 @@ def start_retry(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_
     if not (may_run and batch.has_room(Cost.RESULT, scheduler.runs.of_execution(key))):
         return False
     scheduler.inbox.resend.pop(key, None)  # If its node has just reconnected, it must not get the retry twice.
-    (_resend if execution.is_unsent else _send_retry)(scheduler, batch, execution, scheduler.now)
+    send = take_slot if execution.awaits_slot else _resend if execution.is_unsent else _send_retry
+    send(scheduler, batch, execution, scheduler.now)
     return True
+
+
+def take_slot(scheduler: SchedulerState, batch: Batch, waiting: Execution, now: TimeNs) -> None:
+    """End an execution's wait for a slot. From here on it is like any other that is unsent: it has to pass the gate,
+    and waits if its node is absent."""
+    unsent = replace(waiting, state=ExecutionState.DISPATCHED, reason="", waited_for=waiting.reason, not_before=now)
+    endings.replace_execution(scheduler, batch, unsent)
+    if unsent.node not in scheduler.nodes.spools and (job := scheduler.job_of(unsent)) is not None:
+        dispatch_execution(scheduler, batch, job, unsent)  # This tells the leader to look out for the node.
+    _resend(scheduler, batch, unsent, now)
 
 
 def _send_retry(scheduler: SchedulerState, batch: Batch, retry: Execution, now: TimeNs) -> None:
@@ -52,7 +64,7 @@ def _send_retry(scheduler: SchedulerState, batch: Batch, retry: Execution, now: 
     if job is None:
         result = replace(retry, state=ExecutionState.KILLED, finished=now, error="the job was deleted")
         endings.end_execution(scheduler, batch, result, now)
-    elif _pass_gate(scheduler, batch, job, retry, now):
+    elif _pass_gate(scheduler, batch, job, retry, now) and not waits_for_slot(scheduler, batch, retry):
         spool = scheduler.nodes.spools.get(retry.node, "")
         sent = replace(_as_sent(retry, spool), epoch=scheduler.epoch)
         endings.replace_execution(scheduler, batch, sent)
@@ -96,6 +108,8 @@ def _resend(scheduler: SchedulerState, batch: Batch, execution: Execution, now: 
     if fault and reassign(scheduler, batch, execution, fault):
         return
     if not execution.spool:
+        if waits_for_slot(scheduler, batch, execution):
+            return
         execution = _as_sent(execution, spool)
         endings.replace_execution(scheduler, batch, execution)
     dispatch_execution(scheduler, batch, job, execution)
@@ -141,9 +155,10 @@ def _is_in_the_way(scheduler: SchedulerState, job: Job, unsent: Execution, now: 
     the alert about its own run's failure on another node."""
     if now - (unsent.not_before or unsent.decided) < ABSENCE_CHECK_INTERVAL_NS:
         return False
+    groups = scheduler.queue.run_groups(job)
     return (
         (not job.may_overlap and next_queued_run(scheduler, job) is not None)
-        or (bool(job.concurrency_groups) and scheduler.queue.has_waiters(job.concurrency_groups, scheduler.jobs))
+        or (bool(groups) and scheduler.queue.has_waiters(groups, scheduler.jobs))
         or not scheduler.admission.has_share(job, importance=0)
         or any(map(_has_failed, scheduler.runs[unsent.job, unsent.run_id].last_attempts()))
     )
@@ -207,5 +222,7 @@ def _as_sent(execution: Execution, spool: str) -> Execution:
 
 
 def killed_before_start(execution: Execution, now: TimeNs) -> Execution:
+    if execution.awaits_slot and execution.attempt == 1:
+        return Blocker(Reason.CANCELLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
     error = f"ended while it waited for its {'next attempt' if execution.attempt > 1 else 'node'}"
     return replace(execution, state=ExecutionState.KILLED, finished=now, error=error)

@@ -90,7 +90,7 @@ def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool, run: Executi
     for trial in scheduler.runs.trials:
         if job.concurrency is not Concurrency.ALLOW and is_trial_of(trial, job.name):
             return Blocker(Reason.OVERLAP, "a trial run of the job is in progress")
-    names = job.concurrency_groups
+    names = queue.run_groups(job)
     if names and (queue.find_free_group(names) is None or (new and queue.has_waiters(names, scheduler.jobs))):
         return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))
     return None

@@ -28,7 +28,7 @@ from dkronpy.core.planner.chains.conditions import find_unmet_condition
 from dkronpy.core.planner.chains.sharing import without_private_data
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.dependents import remember_dependents
-from dkronpy.core.planner.results.endings import count_missed
+from dkronpy.core.planner.results.endings import count_missed, replace_execution
 from dkronpy.core.planner.results.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -41,6 +41,7 @@ from dkronpy.core.planner.starting.concurrency import find_blocker, find_queue_r
 from dkronpy.core.planner.starting.gate import Refusal, ask_gate, is_outcome_unknown
 from dkronpy.core.planner.starting.local_dates import build_date_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
+from dkronpy.core.planner.starting.slots import count_waiting_runs, waits_for_slot
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
 from dkronpy.core.planner.timing.follow_ups import digest_work, find_work
 from dkronpy.core.values.units import TimeNs
@@ -138,6 +139,8 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
     refusal = None
     if blocker is not None and not template.is_for_past:  # No later run makes up for one of those, so they all wait.
         refusal = find_queue_refusal(scheduler, job, blocker, template, no_node=no_node)
+    if (job.rollout or job.concurrency_groups) and not template.is_for_past:
+        refusal = refusal or _find_full_queue(scheduler, job)
     turn_deadline = 0
     if refusal is not None and refusal.reason is Reason.OVERLAP:
         turn_deadline = find_turn_deadline(scheduler, job, template)
@@ -165,6 +168,14 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
         if now - template.fire > job.grace and trigger is Trigger.SCHEDULE:
             state = scheduler.observer.on_started_late(scheduler.state(job.name), job, template.fire, template.run_id)
             batch.set_state(scheduler.states, job.name, state)
+
+
+def _find_full_queue(scheduler: SchedulerState, job: Job) -> Blocker | None:
+    """Runs whose nodes wait for a slot are in flight, but count against `queue_limit`."""
+    if len(scheduler.runs.in_flight.get(job.name, ())) < job.queue_limit:
+        return None
+    waiting = count_waiting_runs(scheduler, job)
+    return Blocker(Reason.QUEUE_FULL, f"{waiting} runs wait on their nodes") if waiting >= job.queue_limit else None
 
 
 def _start_during_cutover(
@@ -208,7 +219,8 @@ def launch_run(
     scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, nodes: list[str], absent: Sequence[str] = ()
 ) -> None:
     """Dispatch a run to the nodes. The executions of the `absent` ones stay unsent."""
-    concurrency_group = scheduler.queue.find_free_group(job.concurrency_groups) or ""
+    concurrency_group = scheduler.queue.find_free_group(scheduler.queue.run_groups(job)) or ""
+    limits = missing_nodes.slot_limits(scheduler, job, template, len(nodes) + len(absent))
     work = digest_work(job, scheduler.state(job.name), template) if len(nodes) + len(absent) > 1 else 0
     executions = [
         replace(
@@ -222,15 +234,21 @@ def launch_run(
             error="",
             obstacle=None if template.is_waiting else template.obstacle,
             epoch=scheduler.epoch,
-            spool="" if node in absent else scheduler.nodes.spools.get(node, ""),
+            spool="" if limits or node in absent else scheduler.nodes.spools.get(node, ""),
             concurrency_group=concurrency_group,
             work=work,
+            limits=limits,
         )
         for node in (*nodes, *absent)
     ]
     add_run(scheduler, batch, executions)
     batch.decided.append(executions[0])
     for execution in executions:
+        if limits and execution.node not in absent and (spool := scheduler.nodes.spools.get(execution.node)):
+            if not waits_for_slot(scheduler, batch, execution):
+                replace_execution(scheduler, batch, sent := replace(execution, spool=spool))
+                dispatch_execution(scheduler, batch, job, sent)
+            continue
         dispatch_execution(scheduler, batch, job, execution)
         if execution.node in absent:
             scheduler.inbox.resend[execution.key] = None

@@ -50,8 +50,10 @@ def start_queued(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     if not queue.by_job or not queue.changed or scheduler.is_paused:
         return
     queue.check_aged(now)
+    queue.changed = False  # A run that starts or ends below may set it again, as for another step of its chain.
     for name in list(queue.to_check):
         if not batch.has_room(Cost.RUN):
+            queue.changed = True
             return
         job = _drop_obsolete(scheduler, batch, name, now)
         if name in scheduler.backlogs:
@@ -65,7 +67,7 @@ def start_queued(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
         if may_go_on and name in queue.by_job:
             _line_up(scheduler, job, now)
     # If the batch is full, some runs may not have been tried, so the next plan must look again.
-    queue.changed = not batch.has_room(Cost.RUN)
+    queue.changed |= not batch.has_room(Cost.RUN)
 
 
 def start_queued_run(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run: bool) -> bool:
@@ -80,7 +82,7 @@ def start_queued_run(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *,
     if scheduler.is_paused or name in scheduler.backlogs:
         return True
     job = _drop_obsolete(scheduler, batch, name, scheduler.now)
-    if job is not None and not job.concurrency_groups:
+    if job is not None and not scheduler.queue.run_groups(job):
         may_go_on = batch.has_room(Cost.RUN) and _start_oldest(scheduler, batch, job, scheduler.now, has_turn=True)
         if may_go_on and name in scheduler.queue.by_job:
             scheduler.enqueue(ticket)
@@ -90,7 +92,7 @@ def start_queued_run(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *,
 def _line_up(scheduler: SchedulerState, job: Job, now: TimeNs) -> None:
     """Let the job wait for its turn, or first for the end of its runs in flight."""
     if job.concurrency is Concurrency.ALLOW or job.name not in scheduler.runs.in_flight:
-        scheduler.queue.line_up(job, job.concurrency_groups, now)
+        scheduler.queue.line_up(job, scheduler.queue.run_groups(job), now)
     elif job.concurrency in FORCE_KILL_BY_POLICY:
         scheduler.queue.line_up(job, (), now)  # In its turn it kills those runs, which needs no slot.
     else:
@@ -233,7 +235,9 @@ def _keep_waiting(scheduler: SchedulerState, batch: Batch, run: Execution, block
 
 def _needs_turn(scheduler: SchedulerState, job: Job) -> bool:
     """Return whether the job's queued run has to pass the fair queue. Concurrency groups limit their runs anyway."""
-    return not job.concurrency_groups and (scheduler.load.since > 0 or scheduler.admit(job) is not Verdict.ADMITTED)
+    if scheduler.queue.run_groups(job):
+        return False
+    return scheduler.load.since > 0 or scheduler.admit(job) is not Verdict.ADMITTED
 
 
 def _kill_in_flight(scheduler: SchedulerState, job: Job, newer: Execution) -> None:

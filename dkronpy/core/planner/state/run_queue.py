@@ -22,6 +22,10 @@ PRIORITY_AGING_INTERVAL_NS = 600 * SECOND
 """A run's priority rises by one each time that it has waited this long, so that every run starts eventually."""
 
 
+def aged_priority(job: Job, run_id: int, now: TimeNs) -> int:
+    return job.priority + max(now - run_id, 0) // PRIORITY_AGING_INTERVAL_NS
+
+
 class _Place(NamedTuple):
     """A job's place in the line for some concurrency groups. Its `rank` is valid until `ages_at`."""
 
@@ -34,9 +38,11 @@ class _Place(NamedTuple):
 class RunQueue:
     """The queued runs and the used slots. `by_job` has the ids (`run_id`) of each job's queued runs, oldest first."""
 
-    def __init__(self, limits: Mapping[str, int]) -> None:
+    def __init__(self, limits: Mapping[str, int], per_node: Iterable[str] = ()) -> None:
         self.limits = dict(limits)
         """How many runs each concurrency group allows."""
+        self.per_node = set(per_node)
+        """The groups that count for each node. A run doesn't wait for them here, but on its nodes: see `slots.py`."""
         self.by_job: dict[str, list[int]] = {}
         self.changed = True
         """Whether something has changed since the last plan that may let a queued run start."""
@@ -154,7 +160,9 @@ class RunQueue:
         while self._fronts:
             place = heapq.heappop(self._fronts)
             if self._places.get(place.job) is place and self._is_open(place.concurrency_groups):
+                changed = self.changed
                 self.check_again(place.job)
+                self.changed = changed  # Its own turn is no reason to try again.
                 if line := self._lines.get(place.concurrency_groups):
                     heapq.heappush(self._fronts, line[0])
                 return place.job
@@ -162,6 +170,15 @@ class RunQueue:
 
     def _is_open(self, concurrency_groups: tuple[str, ...]) -> bool:
         return not concurrency_groups or self.find_free_group(concurrency_groups) is not None
+
+    def run_groups(self, job: Job) -> tuple[str, ...]:
+        """Return the job's concurrency groups that count runs."""
+        names = job.concurrency_groups
+        return tuple(name for name in names if name not in self.per_node) if names and self.per_node else names
+
+    def node_groups(self, job: Job) -> tuple[str, ...]:
+        """Return the job's concurrency groups that count for each node."""
+        return tuple(filter(self.per_node.__contains__, job.concurrency_groups))
 
     def acquire_slot(self, name: str) -> None:
         """Take a slot in a concurrency group; "" is none."""
@@ -194,8 +211,11 @@ class RunQueue:
         for name in self._counted.pop(job, ()):
             self._waiters[name] -= 1
 
-    def set_limit(self, name: str, slots: int | None) -> None:
+    def set_limit(self, name: str, slots: int | None, *, per_node: bool = False) -> None:
         """Set how many runs a concurrency group allows, or remove its definition with None."""
+        if per_node != (name in self.per_node):
+            self.per_node ^= {name}
+            self.nodes_changed()
         if slots is None:
             self.limits.pop(name, None)
         else:
@@ -214,5 +234,5 @@ class RunQueue:
         """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then in a
         concurrency group the job whose last turn was longest ago, then the run that has waited longest."""
         first = self.by_job[job.name][0]
-        priority = job.priority + max(now - first, 0) // PRIORITY_AGING_INTERVAL_NS
-        return -priority, self._last_turn.get(job.name, 0) if job.concurrency_groups else 0, first, job.name
+        last_turn = self._last_turn.get(job.name, 0) if self.run_groups(job) else 0
+        return -aged_priority(job, first, now), last_turn, first, job.name

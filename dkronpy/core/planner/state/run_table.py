@@ -8,6 +8,7 @@ from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.planner.admission.shares import Shares
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.run_queue import RunQueue
+from dkronpy.core.planner.state.slots import SlotTable
 from dkronpy.core.values.units import TimeNs
 
 
@@ -29,6 +30,7 @@ class RunTable(dict[tuple[str, int], Run]):
         """The names of the trials in flight."""
         self.retries: list[tuple[TimeNs, ExecutionKey]] = []
         """A heap of retries with the time at which they are due."""
+        self.slots = SlotTable(queue.limits)
 
     @property
     def in_flight_count(self) -> int:
@@ -48,8 +50,10 @@ class RunTable(dict[tuple[str, int], Run]):
             self._queue.acquire_slot(run.concurrency_group)
             if is_trial(run.job):
                 self.trials.add(run.job)
+            if run.first.limits is not None:
+                self.slots.add_run(run)
         for key, execution in run.executions.items():
-            if execution.state is ExecutionState.QUEUED and not execution.is_waiting:
+            if execution.state is ExecutionState.QUEUED and not (execution.is_waiting or execution.awaits_slot):
                 heapq.heappush(self.retries, (execution.not_before, key))
 
     def end_run(self, run: Run) -> None:
@@ -61,6 +65,8 @@ class RunTable(dict[tuple[str, int], Run]):
         self.waiting_dependents.remove((run.job, run.run_id))
         self._queue.release_slot(run.concurrency_group)
         self._queue.check_again(run.job)
+        if run.on_change is not None:
+            self.slots.end_run(run)
         run_ids.discard(run.run_id)
         if not run_ids:
             del self.in_flight[run.job]

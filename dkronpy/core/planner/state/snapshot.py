@@ -1,6 +1,6 @@
 """The stored data from which a new leader builds its scheduler state. Runs and triggers are keyed by (job, run id)."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import msgspec
 
@@ -30,6 +30,7 @@ class SchedulerSnapshot(msgspec.Struct, frozen=True):
     pause: Pause | None
     group_limits: Mapping[str, int] = {}
     """How many runs each concurrency group allows."""
+    per_node_groups: Collection[str] = ()
     calendars: Mapping[str, CalendarRecord] = {}
     backfills: Mapping[str, Backfill] = {}
     dependents: Mapping[tuple[str, int], tuple[str, ...]] = {}

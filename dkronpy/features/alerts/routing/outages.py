@@ -217,6 +217,9 @@ def record_failed_run(
     `killed_by` and `cause` describe the execution that ended last. `killed_by` is a user's name, "" if a newer run
     replaced the execution, or None if it was not killed. A run that a user has killed is no outage."""
     failed = [execution for execution in run.last_attempts() if not execution.success]
+    failed = [each for each in failed if each.reason not in (Reason.ROLLOUT_STOPPED, Reason.CANCELLED)]
+    if not failed and run.first.limits is not None:  # A user has cancelled the nodes that were waiting.
+        return state
     if killed_by is not None and all(execution.state is ExecutionState.KILLED for execution in failed):
         if killed_by:
             return state

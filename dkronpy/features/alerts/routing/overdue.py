@@ -17,6 +17,7 @@ from dkronpy.core.model.runs.execution import (
     Reason,
     Trigger,
 )
+from dkronpy.core.model.runs.explanation import explain_reason
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.results.counters import DURATION_SAMPLE_SIZE
 from dkronpy.core.planner.run import Run
@@ -131,11 +132,15 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
     if execution.is_for_past:
         return None  # like the backfill or the rerun that it follows, it waits for its turn
-    late = now - execution.due
+    if execution.reason == Reason.ROLLOUT:
+        return None
+    has_had_turn = execution.limits is not None and execution.waited_for and not execution.awaits_slot
+    late = now - (execution.not_before if has_had_turn else execution.due)
     may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED_EXTRA_GRACE_NS
     if late <= job.grace or (may_queue and not alerts.scheduler.is_urgent(job)):
         return None
-    why = f": {execution.error}" if execution.error else ""
+    cause = explain_reason(execution) if execution.awaits_slot else execution.error
+    why = f": {cause}" if cause else ""
     return OutageKind.LATE, f"it should have started {format_whole_seconds(late)} ago{why}"
 
 

@@ -131,7 +131,12 @@ class ConcurrencyGroupWriter(NamedRecords[ConcurrencyGroup]):
     _stored_under = "groups"
 
     def _audit_values(self, name: str, record: ConcurrencyGroup) -> FieldValues:
-        return {"max": record.max, "description": record.description, "source": record.source}
+        return {
+            "max": record.max,
+            "per_node": record.per_node,
+            "description": record.description,
+            "source": record.source,
+        }
 
     async def define(
         self,
@@ -143,12 +148,13 @@ class ConcurrencyGroupWriter(NamedRecords[ConcurrencyGroup]):
         source: str = "",
         take: bool = False,
         removed_from: str = "",
+        per_node: bool = False,
     ) -> bool:
         """Let up to `slots` runs of the group be in flight. Return whether the group is new."""
 
         def make(old: ConcurrencyGroup | None) -> ConcurrencyGroup:
             _check_owner(name, old, source, take)
-            return ConcurrencyGroup(slots, description, self._now(), by, source, removed_from)
+            return ConcurrencyGroup(slots, description, self._now(), by, source, removed_from, per_node)
 
         old, _ = await self._put(name, make, by=by)
         return old is None
