@@ -16,7 +16,7 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 
 from dkronpy.console.terminal import Terminal, measure_width, shorten_text, wrap_text
-from dkronpy.util.plain_text import keep_only_colours
+from dkronpy.util.plain_text import describe_node_choice, keep_only_colours
 
 _CONTROL_CHARACTER_PATTERN = r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069]"
 _UNFINISHED_CODE_PATTERN = r"(\x1b(?:\[[0-?]{0,64})?\Z|\Z)"
@@ -123,6 +123,10 @@ def format_cell(value: object) -> str:
     if type(value) in (int, float):  # The JSON encoder would take most of the time of a long list.
         return str(value)
     return sanitize(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+
+
+def format_node_filter(only: Mapping[str, Any] | None) -> str:
+    return describe_node_choice(only["nodes"], only["tags"]) if only else ""
 
 
 def format_pairs(values: Mapping[str, object] | None) -> str:

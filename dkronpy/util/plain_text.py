@@ -2,7 +2,7 @@
 
 import re
 import unicodedata
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 MAX_LINE_CHARS: Final = 300
@@ -68,6 +68,12 @@ def join_names(names: Sequence[str], limit: int = MAX_LISTED_NAMES) -> str:
     """Join at most `limit` names for a message, and count the rest: `a, b and 3 more`."""
     rest = f" and {len(names) - limit} more" if len(names) > limit else ""
     return ", ".join(names[:limit]) + rest
+
+
+def describe_node_choice(nodes: Sequence[str], tags: Mapping[str, str]) -> str:
+    """Return the nodes that a request has chosen: `web1, web2`, or `nodes with zone=a`."""
+    wanted = " and ".join(f"{key}={value}" for key, value in tags.items())
+    return f"{join_names(nodes) or 'nodes'}{' with ' if tags else ''}{wanted}"
 
 
 def join_with_and(words: Sequence[str]) -> str:

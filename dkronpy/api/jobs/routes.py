@@ -23,6 +23,7 @@ from dkronpy.api.base.trace_context import traceparent_of
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
 from dkronpy.api.jobs.dialects import Dialect, is_short
 from dkronpy.api.jobs.folders import JobFilters, folders_by
+from dkronpy.api.jobs.node_filters import read_node_filter
 from dkronpy.api.jobs.placement import node_warnings, with_default_nodes
 from dkronpy.api.jobs.validation import (
     apply_job_patch,
@@ -37,7 +38,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import build_trigger_env
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
-from dkronpy.core.model.trigger_requests import TriggerSpec, parse_trigger, to_trigger
+from dkronpy.core.model.trigger_requests import RunSpec, parse_trigger, to_trigger
 from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_fields
 from dkronpy.core.options.dkron_compat import Notes
 from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
@@ -66,7 +67,7 @@ _WRITTEN_DOC: Final = Doc("The stored job, with any warnings; with `runoncreate`
 _LOCATION: Final = HttpHeader("Location", required=True)
 _StoredJob = Annotated[Response, extended_json("Job", **_EXTRA_FIELDS), ETAG, _LOCATION, _WRITTEN_DOC]
 _TriggeredJob = Annotated[Response, extended_json("Job", "run", **_EXTRA_FIELDS), HttpHeader("Location")]
-_TriggerBody = Annotated[JsonObject, InBody(TriggerSpec)]
+_TriggerBody = Annotated[JsonObject, InBody(RunSpec)]
 _edit_route: Final = partial(route, permission=Permission.EDIT, errors=[409], headers=requests.PRECONDITIONS)
 
 
@@ -218,6 +219,8 @@ class JobRoutes(ContextResource, tag="jobs"):
         type: Free text, such as `deploy`.
         parameters: Values of the job's parameters, as strings or as JSON values of their types.
         env: Added to the run's environment; at most 64,000 bytes.
+        nodes: Run only on these of the job's nodes.
+        tags: Run only on those of the job's nodes that have these tags. As in a job, a tag can have a count.
         200: The job, and the run's group. The trigger is stored, so the run starts as soon as there is a leader."""
         name = stored.value.name
         spec = parse_trigger(add_time_offsets({**data, "timezone": stored.value.timezone}))
@@ -227,11 +230,12 @@ class JobRoutes(ContextResource, tag="jobs"):
             check_environment(request, job, spec.env)
             dated = with_days(spec, job, now)
             record = to_trigger(dated, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
-            return msgspec.structs.replace(record, traceparent=traceparent_of(request))
+            only = read_node_filter(self._services, job, spec)
+            return msgspec.structs.replace(record, traceparent=traceparent_of(request)).narrowed(only)
 
         run_id = await self._catalog.requests.trigger(name, trigger)
         assert run_id is not None, "a trigger without conditions is always written"
-        warnings = find_unknown_fields(TriggerSpec, data)
+        warnings = find_unknown_fields(RunSpec, data)
         return self._respond_run(request, self._mirror.jobs.get(name, stored), run_id, warnings)
 
     def _respond_run(self, request: Request, job: Versioned[Job], run_id: int, warnings: _Warnings = ()) -> Response:

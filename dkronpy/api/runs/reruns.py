@@ -112,7 +112,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
             results = [result for result in run.node_results() if result.node not in unprepared]
             if unprepared and not names and results and all(result.success for result in results):
                 raise RerunError("run", f"only its parent has failed, on {join_names(sorted(unprepared))}: rerun that")
-            choice = choose_nodes(job, results, names, candidates_of(self._services).for_job(job))
+            choice = choose_nodes(job, results, names, candidates_of(self._services).for_job(job, run.first.only))
         job_of = self._mirror.definitions.get
         side_runs = await self._read_side_runs(run, find_side_parents(job.name, job_of, self._mirror.dependents))
         record = build_rerun(
@@ -227,7 +227,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
             run=None if run_id is None else describe_run(run_id),
             rerun_of=str(origin.rerun_of),
             scheduled_time=format_rfc3339(origin.chain.past_time),
-            nodes=list(origin.nodes),
+            nodes=list(origin.rerun_nodes),
             other_nodes=sorted(result.node for result in origin.kept),
             dependent_jobs=sorted(filter(self._visibility_of(request).sees, self._mirror.dependents.get(name, ()))),
             warnings=list(warnings),

@@ -15,6 +15,7 @@ from dkronpy.api.base.query import Alias, integer
 from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, no_job, respond, respond_counted
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, Int64, RawObject, RunId, Timestamp, time_or_null
+from dkronpy.api.jobs.node_filters import NodeFilterSchema, describe_node_filter
 from dkronpy.api.runs.executions import (
     MAX_RUN_ID,
     DeferredLimit,
@@ -65,6 +66,7 @@ class RunResultSchema(msgspec.Struct, frozen=True):
     success: bool
     """Whether the run has ended and every node succeeded."""
     executions: list[ExecutionSchema]
+    only: NodeFilterSchema | None
 
 
 class RunRoutes(ContextResource, tag="executions"):
@@ -86,12 +88,14 @@ class RunRoutes(ContextResource, tag="executions"):
         if found is None:
             self._context.require_job(name)
             raise no_run(name, id)
+        trigger = self._mirror.triggers.get((name, run_id))
         tail = output_tail(limit(), len(found))
         shown = await allows_run(self._context, request, Permission.OUTPUT, name, run_id)
         executions = await describe_with_output(self._context, request, found, tail, last_line, shown=shown)
         run = Run(found) if found else None
         success = run is not None and run.succeeded
-        return RunResultSchema(name, run_id, str(run_id), _progress_of(run), success, executions)
+        only = describe_node_filter(run.first.only if run else trigger.value.only if trigger else None)
+        return RunResultSchema(name, run_id, str(run_id), _progress_of(run), success, executions, only)
 
     async def _find(self, name: str, run_id: int) -> Sequence[Execution] | None:
         """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
@@ -129,6 +133,7 @@ class TriggerSchema(msgspec.Struct, frozen=True):
     triggered_at: Timestamp | None
     """When it was asked for."""
     env: dict[str, str]
+    only: NodeFilterSchema | None
 
 
 class _TriggerPage(msgspec.Struct, kw_only=True):
@@ -206,4 +211,5 @@ def _describe_trigger(name: str, run_id: int, record: TriggerRecord) -> TriggerS
         triggered_by=record.by,
         triggered_at=time_or_null(record.since),
         env=record.env,
+        only=describe_node_filter(record.only),
     )

@@ -14,8 +14,8 @@ from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
 from dkronpy.console.files import refuse_unread_files
-from dkronpy.console.output import Column, Listing, format_pairs
-from dkronpy.console.parser import CommandParser, add_flag, add_pairs, parse_count, parse_time
+from dkronpy.console.output import Column, Listing, format_node_filter, format_pairs
+from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable, parse_count, parse_time
 from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
@@ -79,7 +79,11 @@ def _describe_failure(execution: Execution) -> str:
 def add_commands_to(group: CommandParser) -> None:
     run = group.add_command("run", or_chain(run_job, _run_chain), "run a job now")
     run.details = "The server stores the request, so it survives a change of leader."
-    run.examples = ["dkron job run backup --follow", "dkron job run report --env DAY=2026-11-20 --env DRY=1"]
+    run.examples = [
+        "dkron job run backup --follow",
+        "dkron job run patch --node web1",
+        "dkron job run report --env DAY=2026-11-20 --env DRY=1",
+    ]
     _add_run_arguments(run)
     trigger = group.add_command(
         "trigger", or_chain(run_job, _run_chain), "run a job now or at a later time, with a description"
@@ -120,6 +124,8 @@ def _add_run_arguments(command: ArgumentParser) -> None:
     command.add_argument("name", metavar="JOB")
     add_pairs(command, "--env", "an environment variable for this run")
     add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
+    add_repeatable(command, "--node", "NODE", "run only on this one of the job's nodes")
+    add_pairs(command, "--tag", "run only on those of the job's nodes that have this tag")
     add_start_options(command)
 
 
@@ -162,6 +168,7 @@ def add_commands(commands: CommandParser) -> None:
 def run_job(context: CommandContext, arguments: Namespace) -> int:
     refuse_unread_files(env=arguments.env, param=arguments.param)
     trigger_fields = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
+    trigger_fields |= {"nodes": arguments.node, "tags": read_tags(arguments.tag)}
 
     def send(key: str) -> int:
         return context.client.run_job(
@@ -176,6 +183,14 @@ def run_job(context: CommandContext, arguments: Namespace) -> int:
     state = "was already requested" if context.client.replayed else f"will run{then}"
     context.output.print_result(triggered, f"Job {arguments.name} {state} as group {group}.")
     return ExitCode.OK
+
+
+def read_tags(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
+    """Return the tags of `--tag`. Raises UsageError for two values of one tag, which no node can have."""
+    tags = dict(pairs)
+    if repeated := [key for key, value in pairs if tags[key] != value]:
+        raise UsageError(f"--tag {repeated[0]} has two values, but a node needs all tags: give one, or use --node")
+    return tags
 
 
 def _run_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> int:
@@ -238,6 +253,7 @@ def list_triggers(context: CommandContext, arguments: Namespace) -> None:
         Column("TYPE", "trigger_type", drop_rank=1),
         Column("BY", "triggered_by", drop_rank=2),
         Column("DESCRIPTION", "trigger_description", drop_rank=4),
+        Column("ONLY ON", lambda trigger: format_node_filter(trigger.get("only")), drop_rank=1),
         Column("ENVIRONMENT", lambda trigger: format_pairs(trigger["env"]), drop_rank=5),
         keys="job_name group at trigger trigger_type triggered_by triggered_at trigger_description env",
     )

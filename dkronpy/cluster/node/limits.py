@@ -16,7 +16,7 @@ from dkronpy.core.model.runs.files import NO_FILES_PATH, PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.parent_variables import find_parent_variables
 from dkronpy.core.model.runs.variables import (
     AUTOMATIC_VARIABLES,
-    TIME_VARIABLES,
+    HARMLESS_VARIABLES,
     TRACE_VARIABLE,
 )
 from dkronpy.core.options.executors import parse_executor_config
@@ -128,7 +128,7 @@ def limit_parent_variables(dispatch: Dispatch, limits: NodeLimits) -> Dispatch:
     except ExecutorConfigError:
         return dispatch  # the runner says what is wrong, and starts nothing
     variables = dispatch.chain_env.items()
-    harmless = TIME_VARIABLES | {TRACE_VARIABLE}
+    harmless = HARMLESS_VARIABLES | {TRACE_VARIABLE}
     if dispatch.chain_env.get(PARENT_FILES_VARIABLE) == NO_FILES_PATH:
         harmless |= {PARENT_FILES_VARIABLE}
     choices = [

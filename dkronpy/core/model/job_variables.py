@@ -8,7 +8,7 @@ import msgspec
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
-from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, FAILED_STEP_VARIABLE, TIME_VARIABLES
+from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, FAILED_STEP_VARIABLE, HARMLESS_VARIABLES
 from dkronpy.core.options import executors
 from dkronpy.core.options.hosted_values import fill_option, is_read_by_shell
 from dkronpy.core.options.http import HttpConfig, fill_request
@@ -32,7 +32,7 @@ def is_run_variable(job: Job, name: str) -> bool:
     """Whether the runs of a job bring a variable of this name along. The cluster's variables come in addition."""
     return (
         name in AUTOMATIC_VARIABLES
-        or name in TIME_VARIABLES
+        or name in HARMLESS_VARIABLES
         or any(parameter.name == name for parameter in job.parameters)
         or any(name in entry.env for entry in job.schedules)
         or (job.is_later_step and name == FAILED_STEP_VARIABLE)

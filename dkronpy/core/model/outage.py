@@ -3,7 +3,7 @@
 An outage lasts from a job's first failure until it works again. The commit that records the failure also records when
 the message about it is due, so that a change of leader can't lose the message."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from enum import StrEnum
 from typing import Annotated, Any, Final
@@ -18,6 +18,7 @@ from dkronpy.core.values.units import DAY, MINUTE, DurationNs, TimeNs, parse_dur
 OWNER_CHANNEL: Final = "owner"
 """The pseudo-channel that sends mail to the job's `owner_email`."""
 MAX_CHANNELS: Final = 20
+_MAX_NAMED_NODES: Final = 10
 
 
 class NotifyEvent(StrEnum):
@@ -144,6 +145,11 @@ class OutageKind(StrEnum):
 
 SLOW_OUTAGE_KINDS: Final = (OutageKind.LATE, OutageKind.LONG)
 """The kinds of outages whose runs may still succeed."""
+
+
+def shorten_nodes(nodes: Sequence[str]) -> tuple[str, ...]:
+    """Return the nodes as `Outage.where` keeps them."""
+    return (*nodes[:_MAX_NAMED_NODES], "") if len(nodes) > _MAX_NAMED_NODES else tuple(nodes)
 
 
 class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

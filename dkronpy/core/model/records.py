@@ -10,7 +10,16 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.runs.execution import ChainContext, Execution, NodeResult, ParentRun, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import (
+    NODE_FILTER_FENCE,
+    ChainContext,
+    Execution,
+    NodeFilter,
+    NodeResult,
+    ParentRun,
+    Trigger,
+    TriggerOrigin,
+)
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Env, Text
 from dkronpy.core.values.units import TimeNs, TimeRange
@@ -161,6 +170,10 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     nodes: tuple[str, ...] = ()
     kept: tuple[NodeResult, ...] = ()
     traceparent: str = ""
+    only: NodeFilter | None = None
+
+    def narrowed(self, only: NodeFilter | None) -> TriggerRecord:
+        return self if only is None else msgspec.structs.replace(self, only=only, nodes=self.nodes or NODE_FILTER_FENCE)
 
     @property
     def is_planned(self) -> bool:
@@ -187,6 +200,7 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             self.nodes,
             self.kept,
             self.traceparent,
+            self.only,
         )
 
 

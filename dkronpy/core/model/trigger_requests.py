@@ -15,9 +15,11 @@ from dkronpy.core.values.fields import (
     MAX_MAP_ENTRIES,
     Duration,
     EnvName,
+    List,
     MapKey,
     SpecError,
     Text,
+    TextMap,
     Time,
     check_env_value,
     parse_document,
@@ -30,6 +32,7 @@ CLOCK_TOLERANCE_NS: Final = 60 * SECOND
 DEFAULT_LINK_LIFETIME_NS: Final = parse_duration("7d")
 
 TriggerType = Annotated[str, Field(max_length=100), AfterValidator(check_env_value)]
+NodeNames = Annotated[List[MapKey], Field(min_length=1, max_length=1000)]
 
 
 class TriggerSpec(Document, frozen=True, gc=False, omit_defaults=True):
@@ -40,6 +43,13 @@ class TriggerSpec(Document, frozen=True, gc=False, omit_defaults=True):
     description: Text = ""
     parameters: Annotated[dict[MapKey, Any], Field(max_length=MAX_MAP_ENTRIES)] = {}
     env: Annotated[dict[EnvName, Annotated[str, AfterValidator(check_env_value)]], BeforeValidator(as_env)] = {}
+
+
+class RunSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
+    """A request to run a job, perhaps on only some of its nodes."""
+
+    nodes: NodeNames | None = None
+    tags: TextMap = {}
 
 
 class LinkSpec(TriggerSpec, frozen=True, gc=False, omit_defaults=True):
@@ -85,9 +95,9 @@ class RerunSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """Only say what would run."""
 
 
-def parse_trigger(data: object) -> TriggerSpec:
+def parse_trigger(data: object) -> RunSpec:
     """Read a request from a decoded JSON object. Raises SpecError."""
-    spec = parse_document(TriggerSpec, data)
+    spec = parse_document(RunSpec, data)
     _check_env_size(spec.env)
     return spec
 

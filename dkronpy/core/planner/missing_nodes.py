@@ -74,16 +74,16 @@ class Blocker:
 
 def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
     """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size.
-    A rerun needs all of its `required_nodes`. A run with `same_node` starts on those that are there."""
+    A rerun needs all of its `required_nodes`. Other runs start on those that are there."""
     try:
-        matches = scheduler.nodes.candidates.for_job(job)
+        matches = scheduler.nodes.candidates.for_job(job, run.only if run else None)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
     if run is not None and (wanted := required_nodes(scheduler, job, run)):
         unfit: list[str] = sorted(set(wanted).difference(matches.alive, dict(matches.absent)))
         away = [node for node in wanted if node not in matches.in_session and node not in unfit]
-        needs_all = run.origin is not None and bool(run.origin.nodes)
+        needs_all = run.origin is not None and bool(run.origin.rerun_nodes)
         if len(unfit) == len(wanted) or (unfit and needs_all):
             detail = f"{join_names_with_verb(unfit, 'has', 'have')} left, or can no longer run the job"
             return [], Blocker(Reason.NO_TARGET, detail)
@@ -109,9 +109,9 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
 
 
 def required_nodes(scheduler: SchedulerState, job: Job, run: Execution) -> Sequence[str]:
-    """Return the nodes that a rerun names, or that `same_node` asks for. Without any, the job's tags pick them."""
-    named = () if run.origin is None else run.origin.nodes
-    if named or not job.same_node:
+    """Return the nodes that a request names, or that `same_node` asks for. Without any, the job's tags pick them."""
+    named = () if run.origin is None else run.origin.rerun_nodes or run.named_nodes
+    if named or not job.same_node or run.only is not None:
         return named
     nodes = [node for parent in (run.origin.parents if run.origin else ()) for node in parent.nodes]
     if job.is_handler and run.shared is not None:
@@ -144,9 +144,9 @@ def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picke
     """Return the absent nodes that a run needs in addition to those that `find_nodes` has picked."""
     if required := required_nodes(scheduler, job, run):
         return sorted(set(required).difference(picked))
-    if not (awaited := scheduler.nodes.candidates.for_job(job).awaited):
+    if not (awaited := scheduler.nodes.candidates.for_job(job, run.only).awaited):
         return []
-    count = node_count(job) or MAX_EXECUTIONS_PER_RUN
+    count = node_count(job, run.only) or MAX_EXECUTIONS_PER_RUN
     if len(picked) >= count:
         return []
     taken = set(picked)
@@ -268,7 +268,7 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
     if not is_held and (execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY)):
         return False
     try:
-        matches = scheduler.nodes.candidates.for_job(job)
+        matches = scheduler.nodes.candidates.for_job(job, execution.only)
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     if execution.node in matches.in_session:  # The candidates have not been updated since the node left.

@@ -23,7 +23,7 @@ def reassign(scheduler: SchedulerState, batch: Batch, execution: Execution, reas
     run = scheduler.runs[execution.job, execution.run_id]
     if job is None or execution.key in scheduler.kills or not _may_change_node(job, execution):
         return False
-    return _move(scheduler, batch, execution, reason, _other_nodes(scheduler, job, run.nodes))
+    return _move(scheduler, batch, execution, reason, _other_nodes(scheduler, job, execution, run.nodes))
 
 
 def reassign_retry(scheduler: SchedulerState, batch: Batch, job: Job, retry: Execution) -> bool:
@@ -35,12 +35,12 @@ def reassign_retry(scheduler: SchedulerState, batch: Batch, job: Job, retry: Exe
         node for *_, attempt, node in scheduler.runs[retry.job, retry.run_id].used_keys if attempt == retry.attempt
     }
     try:
-        if retry.node in scheduler.nodes.candidates.for_job(job).in_session:
+        if retry.node in scheduler.nodes.candidates.for_job(job, retry.only).in_session:
             return False
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     reason = "it was drained, was away or no longer matched the job when the retry was due"
-    return _move(scheduler, batch, retry, reason, _other_nodes(scheduler, job, taken))
+    return _move(scheduler, batch, retry, reason, _other_nodes(scheduler, job, retry, taken))
 
 
 def _move(scheduler: SchedulerState, batch: Batch, execution: Execution, reason: str, nodes: list[str]) -> bool:
@@ -69,14 +69,14 @@ def _may_change_node(job: Job, execution: Execution) -> bool:
     if job.shadow or job.same_node or (execution.attempt > 1 and job.retry.on is not RetryTarget.ANY):
         return False
     try:
-        return node_count(job) is not None
+        return node_count(job, execution.only) is not None
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
 
 
-def _other_nodes(scheduler: SchedulerState, job: Job, used_nodes: set[str]) -> list[str]:
+def _other_nodes(scheduler: SchedulerState, job: Job, run: Execution, used_nodes: set[str]) -> list[str]:
     """Return the preferred connected nodes that match the job and are not used, by this run or another scheduler."""
     used_nodes = used_nodes.union(() if job.handover is None else job.handover.elsewhere)
-    nodes = [node for node in scheduler.nodes.candidates.for_job(job).in_session if node not in used_nodes]
+    nodes = [node for node in scheduler.nodes.candidates.for_job(job, run.only).in_session if node not in used_nodes]
     deprioritized = scheduler.nodes.deprioritized(job.name, scheduler.now)
     return [node for node in nodes if node not in deprioritized] or nodes

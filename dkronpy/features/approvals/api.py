@@ -15,6 +15,7 @@ from dkronpy.api.base.query import OptionalText
 from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, respond, respond_counted
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunId, Timestamp
+from dkronpy.api.jobs.node_filters import NodeFilterSchema, describe_node_filter
 from dkronpy.api.runs.routes import RunInPath, parse_run_id
 from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS
 from dkronpy.core.model.auth.chain_rights import may_approve
@@ -79,6 +80,7 @@ class ApprovalSchema(msgspec.Struct, frozen=True):
     trigger_description: str
     env: dict[str, str]
     """Its parameters, and the variables of its trigger or schedule."""
+    only: NodeFilterSchema | None
     parents: list[ApprovalParentSchema]
     earlier_steps: list[ApprovalStepSchema]
     """What the steps of its chain before the parents have returned."""
@@ -191,6 +193,7 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
             triggered_by=origin.by,
             trigger_description=origin.description,
             env=run.env,
+            only=describe_node_filter(run.only),
             parents=[_describe_parent(parent, is_hidden=parent.job in hidden) for parent in origin.parents],
             earlier_steps=[
                 ApprovalStepSchema(name, None if name in hidden else _as_json(data))

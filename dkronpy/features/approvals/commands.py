@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from dkronpy.console.chain_names import fetch_steps, or_chain
 from dkronpy.console.context import CommandContext
-from dkronpy.console.output import Column, Detail, Listing, format_pairs
+from dkronpy.console.output import Column, Detail, Listing, format_node_filter, format_pairs
 from dkronpy.console.parser import CommandParser
 from dkronpy.console.terminal import format_relative, format_time
 
@@ -78,6 +78,7 @@ def _describe(approval: Approval) -> Iterator[Detail]:
     yield Detail("Role", approval["role"])
     yield Detail("Expires", format_time(approval["expires_at"]))
     yield Detail("Parameters", format_pairs(approval["env"]))
+    yield Detail("Only on", format_node_filter(approval.get("only")))
     for step in approval.get("earlier_steps", ()):
         yield Detail("Earlier step", "\n".join((step["job"], *_describe_data(step["return_data"]))))
     for parent in approval["parents"]:

@@ -69,6 +69,20 @@ class NodeResult(msgspec.Struct, frozen=True, gc=False, array_like=True):
     nothing_to_do: bool = False
 
 
+class NodeFilter(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """Narrows a job's tags for one run: to these `nodes`, if there are any, and to those with all these `tags`."""
+
+    nodes: tuple[str, ...] = ()
+    tags: dict[str, str] = {}
+    exempt: tuple[str, ...] = ()
+    """The later steps of the chain that it doesn't narrow. They are chosen with the request, because a node that has
+    left by the time of a step must not make that step run on all others."""
+
+
+NODE_FILTER_FENCE: Final = ("dkron_needs_release_0_6",)
+"""The `nodes` that are stored with a `NodeFilter`. The last release ignores the filter, but finds no such node."""
+
+
 class SharedContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """What the steps of a stored chain share. Jobs outside the chain get none of it."""
 
@@ -90,6 +104,7 @@ class SharedContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     lacks_env: bool = False
     lacks_files: bool = False
     """Whether files were lost on the way, or are private."""
+    only: NodeFilter | None = None
 
 
 class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -157,6 +172,7 @@ class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The nodes on which it should have met the condition, too."""
     traceparent: str = ""
     """Its span, if runs are traced."""
+    failed_nodes: tuple[str, ...] = ()
 
     @property
     def key(self) -> tuple[str, int]:
@@ -348,6 +364,11 @@ class TriggerOrigin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The results of the nodes that a rerun leaves out. They count towards its own result."""
     traceparent: str = ""
     """The span of the request, whose trace the run continues."""
+    only: NodeFilter | None = None
+
+    @property
+    def rerun_nodes(self) -> tuple[str, ...]:
+        return () if self.only is not None and self.nodes == NODE_FILTER_FENCE else self.nodes
 
 
 class Declined(msgspec.Struct, frozen=True, gc=False):
@@ -521,6 +542,19 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def shared(self) -> SharedContext | None:
         """What the run has got from the earlier steps of its chain."""
         return None if self.origin is None or self.origin.chain is None else self.origin.chain.shared
+
+    @property
+    def only(self) -> NodeFilter | None:
+        """What narrows the job's tags for this run: its own request, or the one that has started its chain."""
+        if self.origin is None:
+            return None
+        inherited = self.shared and self.shared.only
+        return self.origin.only or (inherited if inherited and self.job not in inherited.exempt else None)
+
+    @property
+    def named_nodes(self) -> tuple[str, ...]:
+        """The nodes that the request for this run has named. Each of them gets an outcome."""
+        return self.origin.only.nodes if self.origin is not None and self.origin.only is not None else ()
 
     @property
     def follows_step(self) -> bool:

@@ -4,7 +4,11 @@ from typing import Final
 
 CHAIN_TIME_VARIABLE: Final = "CHAIN_SCHEDULE_TIME"
 FAILED_STEP_VARIABLE: Final = "CHAIN_FAILED_STEP"
-TIME_VARIABLES: Final = frozenset({CHAIN_TIME_VARIABLE, "CHAIN_SCHEDULE_DATE", "SCHEDULE_DATE", "SCHEDULE_TIMEZONE"})
+NODE_VARIABLE: Final = "DKRON_NODE"
+"""Not `DKRON_NODE_NAME`, which is a setting of the agents that a job may start."""
+HARMLESS_VARIABLES: Final = frozenset(
+    {CHAIN_TIME_VARIABLE, "CHAIN_SCHEDULE_DATE", "SCHEDULE_DATE", "SCHEDULE_TIMEZONE", NODE_VARIABLE}
+)
 """The variables in `Dispatch.chain_env` that no user's text can reach, so that every command may have them."""
 TRACE_VARIABLE: Final = "TRACEPARENT"
 """The attempt's span, also in `Dispatch.chain_env`. It only has hex digits and dashes, so every command may have it."""

@@ -7,7 +7,14 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, SharedContext, tells_of_lost_data
+from dkronpy.core.model.runs.execution import (
+    ChainContext,
+    Execution,
+    ExecutionState,
+    ParentRun,
+    SharedContext,
+    tells_of_lost_data,
+)
 from dkronpy.core.model.runs.files import bundle_archives
 from dkronpy.core.planner.chains.conditions import parent_status
 from dkronpy.core.planner.chains.sharing import hand_on
@@ -18,12 +25,15 @@ MAX_PARENT_RUNS_BYTES: Final = 48_000
 """The limit for the parents' runs in one record: a trigger, a run or a job's state."""
 MAX_RUN_BYTES_WITH_DATA: Final = 150_000
 """A run with a larger record hands on no data, because one commit must hold both."""
+_MAX_NODES_WITHOUT_DATA: Final = 10
+"""The names of this many failed nodes are handed on even if there is no room for data."""
 
 
 def as_parent_run(run: Run, job: Job | None) -> ParentRun:
     """Return a finished run of the job as its dependents see it."""
     names = () if job is None else [parameter.name for parameter in job.parameters]
     results = run.node_results()
+    skipped = {each.node for each in run.last_attempts() if each.state is ExecutionState.SKIPPED}
     parent = ParentRun(
         run.job,
         run.run_id,
@@ -35,6 +45,7 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
         incomplete=any(map(_has_lost_data, run.last_attempts())),
         chain=run.first.chain if run.first.shared is None else with_shared(run.first.chain, None),
         files=tuple(result.archive for result in results if result.archive),
+        failed_nodes=tuple(result.node for result in results if not result.success and result.node not in skipped),
     )
     return parent if run.size <= MAX_RUN_BYTES_WITH_DATA else _without_data(parent)
 
@@ -91,6 +102,8 @@ def _without_data(run: ParentRun) -> ParentRun:
     if (shared := run.chain.shared) is not None:
         shared = replace(shared, env={}, data={}, files=(), lacks_files=shared.lacks_files or bool(shared.files))
         run = replace(run, chain=with_shared(run.chain, shared))
+    if len(run.failed_nodes) > _MAX_NODES_WITHOUT_DATA:
+        run = replace(run, failed_nodes=())
     if run.parameters or run.return_data:
         run = replace(run, parameters={}, return_data={}, incomplete=True)
     if len(run.files) > 1:  # A bundle can't stand for the files of other runs, which a rerun may have kept.

@@ -50,6 +50,7 @@ def hand_on(run: Run, job: Job, steps: Collection[Job]) -> SharedContext:
         approved,
         shared.lacks_env,
         not has_own_files and (not fits or lacks_files(run.first, job)),
+        first.only or shared.only,
     )
 
 
@@ -77,6 +78,7 @@ def merge_shared(parents: Sequence[ParentRun]) -> SharedContext | None:
         max(shared.approved for shared in contexts),
         any(shared.lacks_env for shared in contexts),
         any(shared.lacks_files for shared in contexts),
+        next((shared.only for shared in contexts if shared.only), None),
     )
 
 

@@ -16,6 +16,7 @@ from dkronpy.core.model.nodes.member import (
     split_tag_count,
     strip_tag_count,
 )
+from dkronpy.core.model.runs.execution import NodeFilter
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, needs_this_release
 from dkronpy.core.options.script import find_file_option
 
@@ -37,11 +38,19 @@ def expected_members(tags: Mapping[str, str], members: Iterable[Member]) -> list
     return sorted(expected, key=lambda member: member.name)
 
 
-def node_count(job: Job) -> int | None:
+def node_count(job: Job, only: NodeFilter | None = None) -> int | None:
     """Return on how many of the matching nodes a job runs; None if on all. Raises ValueError for an invalid count."""
-    if not job.tags:
-        return None if job.runs_on_every_node else 1
-    return min((count for _, count in map(split_tag_count, job.tags.values()) if count is not None), default=None)
+    if not (job.tags or job.runs_on_every_node):
+        return 1
+    values = job.tags.values() if only is None else (*job.tags.values(), *only.tags.values())
+    return min((count for _, count in map(split_tag_count, values) if count is not None), default=None)
+
+
+def filter_members(only: NodeFilter | None, members: Sequence[Member]) -> Sequence[Member]:
+    if only is None:
+        return members
+    names = set(only.nodes)
+    return [member for member in _with_tags(only.tags, members) if not names or member.name in names]
 
 
 def capable_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
@@ -87,6 +96,11 @@ class MatchingNodes:
     def absent_labels(self) -> Sequence[str]:
         """The absent nodes, as messages name them."""
         return [f"{name} ({remark})" if remark else name for name, remark in self.absent]
+
+    @cached_property
+    def expected(self) -> frozenset[str]:
+        """The nodes that are present or may come back, and that nobody has taken out of service."""
+        return frozenset((*self.alive, *self.awaited))
 
     @cached_property
     def awaited(self) -> Collection[str]:
@@ -144,8 +158,8 @@ class CandidateNodes:
         """Return whether gossip knows a node of this name, in any state."""
         return name in self._names
 
-    def for_job(self, job: Job) -> MatchingNodes:
-        """Return the nodes for a job. Raises ValueError for an invalid count in its tags."""
+    def for_job(self, job: Job, only: NodeFilter | None = None) -> MatchingNodes:
+        """Return the nodes for a job, or `only` some of them. Raises ValueError for an invalid count in its tags."""
         key: tuple[object, ...] = tuple(job.tags.items())
         if not key:
             key = job.every_node, job.same_node, self._home is not None and self._home.keeps(job)
@@ -155,17 +169,21 @@ class CandidateNodes:
             key += (*map(config.get, self._options),)
         elif job.executor not in UNIVERSAL_EXECUTORS:
             key += (job.executor,)
+        if only is not None:
+            key = key, only.nodes, *only.tags.items()
         matches = self._cache.get(key)
         if matches is None:
             if len(self._cache) == MAX_CACHED_MATCHES:
                 self._cache.clear()
-            matches = self._cache[key] = self._match(job, node_count(job))
+            matches = self._cache[key] = self._match(job, only)
         return matches
 
-    def _match(self, job: Job, count: int | None) -> MatchingNodes:
+    def _match(self, job: Job, only: NodeFilter | None) -> MatchingNodes:
+        count = node_count(job, only)
+        members = filter_members(only, self._members)
         alive: list[str] = []
         absent: list[tuple[str, str]] = []
-        for member in expected_members(job.tags, capable_members(job, self._members)):
+        for member in expected_members(job.tags, capable_members(job, members)):
             if member.is_alive and member.name not in self._drained:
                 alive.append(member.name)
             if member.name in self._drained:
@@ -174,13 +192,13 @@ class CandidateNodes:
                 # Gossip can report that a node has stopped before its session has ended.
                 absent.append((member.name, ""))
         if job.executor not in BUILT_IN_EXECUTORS:
-            intended = _intended_members(job, self._members)
+            intended = _intended_members(job, members)
             lost = _with_tags(job.tags, (node for node in intended if node.has_lost_executor(job.executor)))
             names = [node.name for node in lost if node.status in EXPECTED_STATUSES]
             absent += [(name, "drained" if name in self._drained else "without the executor") for name in names]
         refusing = tuple(
             (member.name, reason)
-            for member in expected_members(job.tags, _intended_members(job, self._limited))
+            for member in expected_members(job.tags, _intended_members(job, filter_members(only, self._limited)))
             if (reason := member.refusal(job.executor, job.executor_config))
         )
         in_session = [name for name in alive if name in self._reachable]

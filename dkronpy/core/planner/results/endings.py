@@ -22,6 +22,7 @@ from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.results.counters import count_execution
 from dkronpy.core.planner.results.dependents import remember_dependents, remove_from_store
 from dkronpy.core.planner.results.executions import adds_to_result, mark_lost, plan_retry, with_result
+from dkronpy.core.planner.results.partial_runs import find_still_broken, leaves_out_nodes, with_broken_nodes
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
@@ -197,15 +198,19 @@ def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None,
     status = run.status()
     success = status is JobStatus.SUCCESS
     newest = _is_newest(state, run.first)
-    if newest:
+    is_partial = leaves_out_nodes(scheduler, job, run)
+    still_broken = find_still_broken(state, run) if is_partial else ()
+    if newest and not (success and still_broken):
         run_id = min(run.run_id, scheduler.now)  # A run that started early must not hide later ones.
         state = _with_status(state, job, run.first, status, run_id)
         if state.check or any(execution.check for execution in run.executions.values()):
             state = replace(state, check=run.worst_check_status())
     # A rerun that mends only some of the failed nodes is neither a recovery nor another failure.
-    if success or not all(execution.success for execution in run.last_attempts()):
+    if (success and not still_broken) or not all(execution.success for execution in run.last_attempts()):
         state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
-    if success and job.ephemeral and not _is_fire_of_predecessor(scheduler, job, run.first):
+    if still_broken:
+        state = with_broken_nodes(state, run, still_broken)
+    if success and job.ephemeral and not is_partial and not _is_fire_of_predecessor(scheduler, job, run.first):
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
     if state.earlier_work:

@@ -9,7 +9,7 @@ from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, tells_of_lost_data
 from dkronpy.core.options.checks import CheckStatus, check_status
-from dkronpy.core.planner.placement.targeting import capable_members, matching_node_names
+from dkronpy.core.planner.placement.targeting import capable_members, filter_members, matching_node_names
 from dkronpy.core.values.units import TimeNs
 
 MAX_ERROR_CHARS = 500
@@ -123,7 +123,9 @@ def plan_retry(
         return None
     node = failed.node
     if job.retry.on is RetryTarget.ANY:
-        nodes = matching_node_names(job.tags, capable_members(job, members)) or [failed.node]
+        nodes = matching_node_names(job.tags, capable_members(job, filter_members(failed.only, members))) or [
+            failed.node
+        ]
         nodes = [
             name for name in nodes if ExecutionKey(failed.job, failed.run_id, failed.attempt + 1, name) not in used_keys
         ]

@@ -121,11 +121,12 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
         _withdraw_for_deleted_job(scheduler, batch, unsent, now)
         return True
     try:
-        matches = scheduler.nodes.candidates.for_job(job)
+        matches = scheduler.nodes.candidates.for_job(job, unsent.only)
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     node = unsent.node
-    is_unknown = not (job.same_node or scheduler.nodes.candidates.knows(node))
+    is_required = job.same_node or node in unsent.named_nodes
+    is_unknown = not (is_required or scheduler.nodes.candidates.knows(node))
     if node in matches.alive or node in dict(matches.refusing) or is_unknown:
         return False
     if reassign(scheduler, batch, unsent, "it was away"):
@@ -139,8 +140,8 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
         if now < until and not _is_in_the_way(scheduler, job, unsent, now):
             heapq.heappush(scheduler.runs.retries, (min(until, now + ABSENCE_CHECK_INTERVAL_NS), unsent.key))
             return True
-    elif job.same_node:
-        pass  # The parent has left work on this node, so it must have an outcome.
+    elif is_required:
+        pass  # The parent has left work on this node, or a user has named it, so it must have an outcome.
     elif len(scheduler.runs[unsent.job, unsent.run_id].executions) > 1:  # It was drained, removed or given other tags.
         endings.withdraw(scheduler, batch, job, unsent)
         return True

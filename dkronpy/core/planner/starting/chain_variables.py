@@ -8,10 +8,10 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Execution, ParentRun
+from dkronpy.core.model.runs.execution import Execution, ParentRun, ParentStatus
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.parent_variables import find_parent_variables, names_of_parent, variable_name
-from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, FAILED_STEP_VARIABLE
+from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, FAILED_STEP_VARIABLE, NODE_VARIABLE
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.planner.chains.sharing import is_readable, lacks_files, without_private_data
@@ -23,12 +23,13 @@ MAX_VARIABLES_BYTES: Final = 64_000
 MAX_ECS_VARIABLES_BYTES: Final = 2000
 """ECS refuses a task whose command and variables exceed 8 kB together."""
 _OVERHEAD_BYTES: Final = 24
+_FAILED_STATUSES: Final = (ParentStatus.FAILED, ParentStatus.PARTIALLY_FAILED)
 
 
 def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
     """Return the variables. Each value of a parent has a name with and one without the parent's. A name that would have
     different values, because of several parents, nodes or similar keys, is left out: any choice might be wrong."""
-    env = {CHAIN_TIME_VARIABLE: format_epoch_seconds(execution.chain_time)}
+    env = {CHAIN_TIME_VARIABLE: format_epoch_seconds(execution.chain_time), NODE_VARIABLE: execution.node}
     if execution.origin is None:
         return env
     candidates = defaultdict[str, set[str]](set)
@@ -126,6 +127,7 @@ def _describe(parent: ParentRun) -> dict[str, object]:
     return {
         "run": str(parent.run_id),
         "status": parent.status or None,
+        "failed_nodes": parent.failed_nodes or (None if parent.status in _FAILED_STATUSES else ()),
         "scheduled_time": format_rfc3339(parent.scheduled_time) if parent.status else None,
         "parameters": parent.parameters,
         "return_data": msgspec.Raw(results.pop()) if len(results) == 1 else None,

@@ -41,7 +41,8 @@ def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
             continue
         if job.is_later_step and find_chain_runs(scheduler, job, run):
             continue
-        missing = find_nodes(scheduler, job, run)[1] if run.not_before and required_nodes(scheduler, job, run) else None
+        awaits_own_nodes = run.not_before and (run.only or required_nodes(scheduler, job, run))
+        missing = find_nodes(scheduler, job, run)[1] if awaits_own_nodes else None
         if missing is None or not (missing.absent_nodes or job.wait_for_target):
             return run
     return None

@@ -131,8 +131,9 @@ def _drop_obsolete(scheduler: SchedulerState, batch: Batch, name: str, now: Time
 
 
 def _current_runs(scheduler: SchedulerState, name: str) -> list[Execution]:
-    """Return the job's queued runs without those of backfills and reruns, which neither replace nor are replaced."""
-    return [run for run in scheduler.runs.queued(name) if not run.is_for_past]
+    """Return the job's queued runs without those for the past or for some nodes, which neither replace nor are
+    replaced."""
+    return [run for run in scheduler.runs.queued(name) if not (run.is_for_past or run.only)]
 
 
 def _find_replaced(scheduler: SchedulerState, job: Job) -> tuple[Execution, Execution] | None:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.alert_state import StagedNotificationLog
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
-from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind
+from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind, shorten_nodes
 from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.planner.missing_nodes import unknown_last_node
@@ -33,7 +33,6 @@ _SHORT_RUN_DIVISOR: Final = 10
 """A run is unusually short if it takes less than a tenth of the usual time."""
 _MIN_USUAL_DURATION_NS: Final = 10 * SECOND
 """A job that usually takes less time than this never has unusually short runs."""
-_MAX_NAMED_NODES: Final = 10
 _PROBLEM_SEVERITY: Final = {
     OutageKind.UNUSUAL: 0,
     OutageKind.LATE: 1,
@@ -71,8 +70,7 @@ def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunPr
     now = scheduler.now
     if not is_covered(old, OutageKind.MISSED):
         count += state.overlaps  # the runs that were skipped or replaced just before the outage belong to it
-    # An empty name stands for the nodes that are left out.
-    where = (*where[:_MAX_NAMED_NODES], "") if len(where) > _MAX_NAMED_NODES else tuple(where or filter(None, [node]))
+    where = shorten_nodes(where or [*filter(None, [node])])
     new = Outage(kind, since, pending.due_time(now), run_id, run_id, count, node, detail)
     new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=kind in SLOW_OUTAGE_KINDS)
     if old is None or (old.ended and not _should_reopen(alerts, job, state, old)):

@@ -16,7 +16,7 @@ from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.writing import Writer, check_startable, guard_unchanged
 from dkronpy.storage.store.contract import Guard, Operation, Put
-from dkronpy.util.plain_text import join_names
+from dkronpy.util.plain_text import describe_node_choice, join_names
 
 MAX_RUN_ID_OFFSET_NS = MILLISECOND
 """A trigger for a later time gets a group up to this much after that time. This keeps it apart from a scheduled fire at
@@ -68,12 +68,14 @@ class LeaderRequestWriter(Writer):
         """Request a rerun, and return its id. Return None if another rerun may have come first since
         `guard_reruns`, so that two people or two clicks can't start the same work twice."""
         marker = Put(self._keys.dependency_marker, f"{record.at} {name}".encode())
-        source = f"rerun of {record.rerun_of}" + (f" on {join_names(record.nodes)}" if record.nodes else "")
+        nodes = record.origin.rerun_nodes
+        source = f"rerun of {record.rerun_of}" + (f" on {join_names(nodes)}" if nodes else "")
         return await self.trigger(name, lambda *_: record, guards=[guard], extra_operations=[marker], source=source)
 
     def _audit_trigger(self, name: str, run_id: int, record: TriggerRecord, source: str) -> Put:
         planned = f"for {format_rfc3339(record.at)}" if record.is_planned else ""
-        detail = ": ".join(filter(None, (source, planned, record.description)))
+        only = f"only on {describe_node_choice(record.only.nodes, record.only.tags)}" if record.only else ""
+        detail = ": ".join(filter(None, (source, planned, only, record.description)))
         if record.kind is Trigger.LINK:
             return self._audit(record.by, AuditAction.USED, ObjectKind.LINK, name, run=str(run_id), detail=detail)
         return self._audit(record.by, AuditAction.RAN, ObjectKind.RUN, name, run=str(run_id), detail=detail)

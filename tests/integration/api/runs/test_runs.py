@@ -101,7 +101,7 @@ async def test_requests_name_runs_by_either(node: ApiNode, api: TestClient) -> N
 async def test_a_run_from_its_trigger_to_its_end(node: ApiNode, api: TestClient) -> None:
     await create(api)
     run = (await (await api.post("/v1/jobs/job1/run")).json())["run"]["run_id"]
-    expected = {"job_name": "job1", "group": int(run), "run_id": run, "success": False}
+    expected = {"job_name": "job1", "group": int(run), "run_id": run, "success": False, "only": None}
     assert await shown(api, run) == {**expected, "state": "waiting", "executions": []}
     waiting = Execution("job1", int(run), state=ExecutionState.QUEUED, reason=Reason.OVERLAP)
     await node.write(

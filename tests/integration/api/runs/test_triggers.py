@@ -65,6 +65,7 @@ async def test_lists_waiting_triggers(api: TestClient, node: ApiNode) -> None:
         "trigger_description": "",
         "trigger_data": None,
         "triggered_by": "api",
+        "only": None,
         "triggered_at": format_rfc3339(NOW),
         "env": {"V": "1"},
     }

@@ -25,7 +25,10 @@ def data_of(execution: Execution, executor: str = "shell") -> dict[str, str]:
 
 def test_the_first_step_only_has_its_own_time() -> None:
     first = Execution("first", 1, fire=SECOND // 2)
-    assert (build_chain_env(first, "shell"), build_parents_file(first)) == ({"CHAIN_SCHEDULE_TIME": "0.5"}, b"")
+    assert (build_chain_env(first, "shell"), build_parents_file(first)) == (
+        {"CHAIN_SCHEDULE_TIME": "0.5", "DKRON_NODE": first.node},
+        b"",
+    )
 
 
 def test_one_parent() -> None:

@@ -1,0 +1,73 @@
+"""A request to run a job can only narrow its tags."""
+
+import pytest
+
+from dkronpy.core.model.nodes.member import Member, MemberStatus
+from dkronpy.core.model.runs.execution import NODE_FILTER_FENCE, NodeFilter
+from tests.integration.api.conftest import create, problem
+from tests.integration.api.jobs.test_stored_chains import apply, chain
+
+RUN = "/v1/jobs/job1/run"
+
+
+@pytest.fixture(autouse=True)
+def fleet(node):
+    node.cluster.others = [
+        Member("web1", "127.0.0.1", 1, {"role": "web", "env": "test"}),
+        Member("web2", "127.0.0.1", 1, {"role": "web", "env": "live"}),
+        Member("away", "127.0.0.1", 1, {"role": "web", "env": "live"}, MemberStatus.FAILED),
+        Member("db1", "127.0.0.1", 1, {"role": "db", "env": "live"}),
+    ]
+
+
+def stored_trigger(node):
+    [stored] = node.mirror.triggers.values()
+    return stored.value
+
+
+async def test_the_choice_is_stored_shown_and_audited(node, api):
+    await create(api, tags={"role": "web"})
+    response = await api.post(RUN, json={"nodes": ["web2", "away", "web2"], "tags": {"env": "live"}})
+    run = (await response.json())["run"]["run_id"]
+    assert stored_trigger(node).only == NodeFilter(("away", "web2"), {"env": "live"})
+    assert stored_trigger(node).nodes == NODE_FILTER_FENCE, "a leader of the last release must find no node"
+    only = {"nodes": ["away", "web2"], "tags": {"env": "live"}}
+    assert (await (await api.get(f"/v1/jobs/job1/runs/{run}")).json())["only"] == only
+    assert [each["only"] for each in await (await api.get("/v1/triggers")).json()] == [only]
+    assert "only on away, web2 with env=live" in await (await api.get("/v1/activity")).text()
+
+
+@pytest.mark.parametrize(
+    ("tag", "body", "words"),
+    [
+        ("web", {"nodes": ["web1", "db1"]}, "db1 lacks the tags"),
+        ("web", {"nodes": ["web9"]}, "web9 is no known node: choose among away, web1, web2"),
+        ("web", {"nodes": ["web1"], "tags": {"env": "live"}}, "web1 lacks the tags"),
+        ("web", {"nodes": []}, "at least 1"),
+        ("web", {"nodes": [""]}, "is empty"),
+        ("web", {"node": "web1"}, "nodes"),
+        ("web", {"tags": {"role": "db"}}, "no nodes with role=db"),
+        ("web", {"tags": {"env": "live:0"}}, "no nodes with env=live:0"),
+        ("web", {"tags": {"env": "live:x"}}, "whole number"),
+        ("web:1", {"nodes": ["web1", "web2"]}, "runs on 1 of its nodes"),
+    ],
+)
+async def test_a_choice_outside_the_jobs_tags_is_refused(node, api, tag, body, words):
+    await create(api, tags={"role": tag})
+    assert words in await problem(await api.post(RUN, json=body), 400)
+    assert not node.mirror.triggers
+
+
+async def test_a_drained_node_is_refused(api):
+    await create(api, tags={"role": "web"})
+    assert (await api.post("/v1/nodes/web1/drain")).status == 200
+    assert "web1 is drained" in await problem(await api.post(RUN, json={"nodes": ["web1"]}), 400)
+
+
+async def test_a_later_step_for_other_machines_runs_as_usual_unless_its_tags_conflict(node, api):
+    await apply(api, chain("a", {"name": "b", "tags": {"role": "db"}}, "c", tags={"role": "web"}))
+    assert "later step etl-b" in await problem(
+        await api.post("/v1/jobs/etl-a/run", json={"tags": {"env": "test"}}), 400
+    )
+    await api.post("/v1/jobs/etl-a/run", json={"nodes": ["web1"]})
+    assert stored_trigger(node).only.exempt == ("etl-b",)
