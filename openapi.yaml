@@ -1927,6 +1927,19 @@ paths:
                   additionalProperties: {type: string}
                   nullable: true
                   description: Added to the run's environment; at most 64,000 bytes.
+                nodes:
+                  type: array
+                  items: {type: string, maxLength: 1000, minLength: 1}
+                  maxItems: 1000
+                  minItems: 1
+                  nullable: true
+                  description: Run only on these of the job's nodes.
+                tags:
+                  type: object
+                  additionalProperties: {type: string, maxLength: 1000}
+                  maxProperties: 100
+                  nullable: true
+                  description: Run only on those of the job's nodes that have these tags. As in a job, a tag can have a count.
       responses:
         '200':
           description: The job, and the run's group. The trigger is stored, so the run starts as soon as there is a leader.
@@ -3161,6 +3174,19 @@ paths:
                   additionalProperties: {type: string}
                   nullable: true
                   description: Added to the run's environment; at most 64,000 bytes.
+                nodes:
+                  type: array
+                  items: {type: string, maxLength: 1000, minLength: 1}
+                  maxItems: 1000
+                  minItems: 1
+                  nullable: true
+                  description: Run only on these of the job's nodes.
+                tags:
+                  type: object
+                  additionalProperties: {type: string, maxLength: 1000}
+                  maxProperties: 100
+                  nullable: true
+                  description: Run only on those of the job's nodes that have these tags. As in a job, a tag can have a count.
       responses:
         '200':
           description: The job, and the run's group. The trigger is stored, so the run starts as soon as there is a leader.
@@ -8158,8 +8184,8 @@ components:
     Approval:
       type: object
       description: A run that waits for approval, and what it would run with.
-      required: [job_name, run_id, role, may_answer, scheduled_time, expires_at, trigger, triggered_by, trigger_description, env, parents,
-        earlier_steps]
+      required: [job_name, run_id, role, may_answer, scheduled_time, expires_at, trigger, triggered_by, trigger_description, env, only,
+        parents, earlier_steps]
       properties:
         job_name: {type: string}
         run_id: {$ref: '#/components/schemas/RunId'}
@@ -8177,6 +8203,19 @@ components:
           type: object
           additionalProperties: {type: string}
           description: Its parameters, and the variables of its trigger or schedule.
+        only:
+          type: object
+          description: What narrows the job's tags for a run.
+          required: [nodes, tags]
+          properties:
+            nodes:
+              type: array
+              items: {type: string}
+              description: Empty if only `tags` do.
+            tags:
+              type: object
+              additionalProperties: {type: string}
+          nullable: true
         parents:
           type: array
           items: {$ref: '#/components/schemas/ApprovalParent'}
@@ -10445,7 +10484,7 @@ components:
     RunResult:
       type: object
       description: A run and its executions.
-      required: [job_name, group, run_id, state, success, executions]
+      required: [job_name, group, run_id, state, success, executions, only]
       properties:
         job_name: {type: string}
         group: {type: integer, format: int64}
@@ -10458,6 +10497,19 @@ components:
         executions:
           type: array
           items: {$ref: '#/components/schemas/Execution'}
+        only:
+          type: object
+          description: What narrows the job's tags for a run.
+          required: [nodes, tags]
+          properties:
+            nodes:
+              type: array
+              items: {type: string}
+              description: Empty if only `tags` do.
+            tags:
+              type: object
+              additionalProperties: {type: string}
+          nullable: true
     SavedView:
       type: object
       description: A view of the dashboard that is saved for everybody.
@@ -10825,7 +10877,8 @@ components:
     Trigger:
       type: object
       description: A trigger whose run has not started.
-      required: [job_name, group, run_id, at, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, env]
+      required: [job_name, group, run_id, at, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, env,
+        only]
       properties:
         job_name: {type: string}
         group: {type: integer, format: int64, description: The group of its run.}
@@ -10842,6 +10895,19 @@ components:
         env:
           type: object
           additionalProperties: {type: string}
+        only:
+          type: object
+          description: What narrows the job's tags for a run.
+          required: [nodes, tags]
+          properties:
+            nodes:
+              type: array
+              items: {type: string}
+              description: Empty if only `tags` do.
+            tags:
+              type: object
+              additionalProperties: {type: string}
+          nullable: true
     Untagged:
       type: object
       description: The jobs that need a choice when a cluster of one node grows.

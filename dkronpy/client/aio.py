@@ -180,11 +180,14 @@ class AsyncClient:
         at: str | datetime | None = None,
         type: str | None = None,
         description: str | None = None,
+        nodes: Sequence[str] | None = None,
+        tags: Mapping[str, str] | None = None,
         idempotency_key: str | None = None,
     ) -> int:
         """Run a job now, or `at` a time (RFC 3339 or a `datetime` with a zone), optionally with environment variables
         and parameters. Return the run's group at once, before the run has started; `wait` waits for its end.
 
+        `nodes` and `tags` narrow the job's tags for this run.
         Calls with the same `idempotency_key` start only one run, and return the same group."""
         from dkronpy.client.job_input import as_json
 
@@ -194,6 +197,8 @@ class AsyncClient:
             "at": as_json(at, "at"),
             "type": type,
             "description": description,
+            "nodes": nodes,
+            "tags": dict(tags) if tags else None,
         }
         body = {name: value for name, value in given.items() if value is not None}
         response = await self._post_once(f"{_job_path(name)}/run", body or None, idempotency_key)

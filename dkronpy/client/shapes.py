@@ -88,6 +88,8 @@ class Approval(TypedDict):
     trigger_description: str
     env: dict[str, str]
     """Its parameters, and the variables of its trigger or schedule."""
+    only: dict[str, Any] | None
+    """What narrows the job's tags for a run."""
     parents: list[dict[str, Any]]
     earlier_steps: list[dict[str, Any]]
     """What the steps of its chain before the parents have returned."""
@@ -1267,6 +1269,8 @@ class RunResult(TypedDict):
     success: bool
     """Whether the run has ended and every node succeeded."""
     executions: list[Execution]
+    only: dict[str, Any] | None
+    """What narrows the job's tags for a run."""
 
 
 class SavedView(TypedDict):
@@ -1490,6 +1494,8 @@ class Trigger(TypedDict):
     triggered_at: str | None
     """When it was asked for."""
     env: dict[str, str]
+    only: dict[str, Any] | None
+    """What narrows the job's tags for a run."""
 
 
 class Untagged(TypedDict):
