@@ -1,8 +1,8 @@
-"""What administrators do: add a machine and shut it out, change the settings, and make a link."""
+"""What administrators do: add a machine and stop it or shut it out, change the settings, and make a link."""
 
 import pytest
 
-from tests.support.agents.dialling import KEY, Branch, member
+from tests.support.agents.dialling import KEY, Branch, issue, member
 from tests.support.processes import HOST
 from tests.support.waiting import until
 
@@ -48,6 +48,29 @@ def test_a_machine_is_added_and_revoked(dashboard, make_agent, tmp_path):
     finally:
         browser.open("about:blank")
         branch.clean_up()
+
+
+def test_a_node_is_stopped_and_removed(dashboard, make_agent, tmp_path):
+    browser, server = dashboard.browser, make_agent(options=[f"--encrypt={KEY}"]).start()
+    till = Branch(tmp_path / "till", [f"--join-token={issue(server, node='till').to_text()}"])
+    try:
+        till.launch()
+        until(lambda: "version" in member(server, "till").get("Tags", ()), 60, "it has connected")
+        browser.open(f"http://{HOST}:{server.port}/ui/#/nodes/till")
+        browser.click("summary", "More")
+        browser.click("button", "Stop…")
+        dashboard.look("stop")
+        browser.click("dialog button", "Stop")
+        browser.find(".heading .state", "Left", within=60)
+        browser.click("summary", "More")
+        browser.click("button", "Remove…")
+        dashboard.look("remove")
+        browser.click("dialog button", "Remove")
+        browser.find(".heading .state", "Removed")
+        dashboard.look("removed")
+    finally:
+        browser.open("about:blank")
+        till.clean_up()
 
 
 def test_the_cluster_gets_a_variable_and_a_job_a_link(dashboard):

@@ -22,6 +22,17 @@ window.fetch = async (url, options) => {
 };
 """
 """Records the page's writes. Their answers wait for the promise `gate`."""
+LOSE_ANSWER = """
+const [request] = arguments;
+const send = window.fetch;
+window.fetch = async (url, options) => {
+    const answer = await send(url, options);
+    if (`${options.method} ${new URL(url).pathname}` !== request || String(url).includes('dry_run')) return answer;
+    window.fetch = send;
+    throw new TypeError('no answer');
+};
+"""
+"""The server carries out the next such request, but the page gets no answer."""
 
 
 class Pointer:
@@ -124,6 +135,33 @@ def test_a_run_whose_answer_was_lost_is_not_started_again(dashboard: Dashboard) 
     assert first == second
     assert len(dashboard.server.call("GET", "/v1/activity?name=lost&action=ran")) == 1
     dashboard.delete("lost")
+
+
+def test_a_job_whose_answer_was_lost_is_not_called_unsaved(dashboard: Dashboard) -> None:
+    browser = dashboard.browser
+    dashboard.open("/new")
+    browser.fill("#field-name", "doubtful")
+    browser.fill("#field-executor_config-command", "echo once")
+    browser.script(LOSE_ANSWER, "POST /v1/jobs")
+    browser.click("button[type=submit]", "Create")
+    browser.find(".error-box", "No answer: this may have worked, or not.")
+    dashboard.look("lost-answer")
+    browser.click("button[type=submit]", "Create")
+    browser.shows("doubtful was created.")
+
+    browser.click("a", "Edit")
+    browser.fill("#field-executor_config-command", "echo twice")
+    browser.script(LOSE_ANSWER, "PUT /v1/jobs/doubtful")
+    browser.click("button[type=submit]", "Save")
+    browser.click("dialog button", "Save")
+    browser.find(".error-box", "No answer: this may have worked, or not.")
+    browser.click("button[type=submit]", "Save")
+    browser.find("dialog")
+    dashboard.look("lost-answer-again")
+    browser.click("dialog button", "Save")
+    browser.shows("doubtful was changed.")
+    assert len(dashboard.server.call("GET", "/v1/jobs/doubtful/changes")) == 2
+    dashboard.delete("doubtful")
 
 
 def test_a_drain_says_what_it_stops(dashboard: Dashboard) -> None:

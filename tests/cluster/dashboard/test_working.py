@@ -202,7 +202,7 @@ def test_a_job_shows_only_its_earliest_delayed_runs(dashboard: Dashboard) -> Non
     for year in range(2140, 2038, -1):
         dashboard.server.call("POST", "/v1/jobs/remind/run", {"at": f"{year}-05-06T07:08:09Z"})
     dashboard.open("/jobs/remind")
-    dashboard.browser.shows("May 2039", "May 2138", "2 more runs", "dkron trigger list --job remind")
+    dashboard.browser.shows("May 2039", "May 2138", "2 more runs are due later.")
     dashboard.browser.until("!document.body.innerText.includes('May 2139')")
 
 

@@ -174,6 +174,26 @@ def test_take_and_silence_a_failure_wherever_it_is_shown(on_call: Dashboard) -> 
     browser.find("td.calm", "Acknowledged by")
 
 
+def test_a_short_silence_after_an_acknowledgement_ends_with_a_message(on_call: Dashboard) -> None:
+    browser = on_call.browser
+    with receiver() as chat:
+        on_call.server.call("PUT", "/v1/channels/chat", {"webhook": chat.url, "rules": [{"jobs": ["call-quiet"]}]})
+        on_call.job("call-quiet", schedule="@manually", tags=ONE)
+        end(on_call, "call-quiet", 3)
+        until(lambda: chat.requests, 60, "the failure is told")
+        on_call.open("/jobs/call-quiet")
+        browser.click('[aria-label="Acknowledge call-quiet"]')
+        browser.find(".trouble .silence", "Acknowledged")
+        browser.click('[aria-label="Silence call-quiet"]')
+        browser.find("dialog", "it replaces the acknowledgement by ann.")
+        on_call.look("silence")
+        browser.click("dialog .mode", "Other")
+        browser.fill("#silence-for", "2s")
+        browser.click("dialog button", "Silence")
+        until(lambda: any("still fails" in one.text for one in chat.requests), 120, "its end is told")
+    assert silences(on_call) == []
+
+
 def test_a_message_links_to_the_dialog_that_silences_the_job(on_call: Dashboard) -> None:
     browser = on_call.browser
     on_call.job("call-linked", schedule="@manually", tags=ONE)

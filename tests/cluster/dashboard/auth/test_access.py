@@ -190,7 +190,7 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
     browser.shows("Your roles don’t allow this.")
 
     guarded.sign_in(guarded.token("vera", "viewer"), "/jobs")
-    browser.shows("team-a-report", "read-only access")
+    browser.shows("team-a-report", "may not run or change jobs")
     assert browser.script("return document.querySelectorAll('td button, td input').length") == 0
     assert guarded.buttons() == {"Deleted jobs"}  # a link to a list
     guarded.open("/new")
@@ -210,7 +210,7 @@ def test_only_those_who_may_run_a_job_take_its_failure(guarded: Guarded) -> None
     assert not {"Acknowledge", "Silence"} & {*browser.find(".troubles li", "backup").text.split()}
 
     guarded.sign_in(guarded.token("vera", "viewer"), "/")
-    browser.shows("Acknowledged by ann", "read-only access")
+    browser.shows("Acknowledged by ann", "may not run or change jobs")
     assert not browser.script("return document.querySelector('.troubles button')")
 
 

@@ -70,6 +70,11 @@ def test_people_sign_in_act_under_their_names_and_sign_out(
         browser.shows("Your session has ended.")
         browser.click("a", "Sign in with Example")  # the provider still knows her
         consent(browser)
+        browser.click('button[aria-label="Offboard anna"]')
+        dashboard.look("offboard")
+        browser.click("dialog button", "Offboard")
+        browser.click("a", "Sign in with Example")
+        consent(browser)
         browser.shows("Signed in", "until")
 
         browser.click(".side button", "Sign out anna")

@@ -53,7 +53,7 @@ def test_tabs_follow_the_user_and_their_roles(guarded: Guarded) -> None:  # noqa
     guarded.call("PUT", "roles/ops", {"level": "viewer"})
     browser.script("""new MutationObserver(() => (window.alarmed ||= !!document.querySelector('.notice.bad')))
         .observe(document, {childList: true, subtree: true})""")
-    browser.shows("Signed in as ann with read-only access.")
+    browser.shows("Signed in as ann, who may not run or change jobs.")
     browser.until("!document.body.innerText.includes('Run now')")
     assert not browser.script("return window.alarmed"), "the server could be reached all the time"
     browser.click("button", "Sign out ann")

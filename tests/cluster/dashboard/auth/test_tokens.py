@@ -33,7 +33,7 @@ def test_sign_in_with_a_read_token_and_a_write_token(
             assert browser.violations() == []
             browser.fill("#token", READ)
             browser.click("button", "Sign in")
-            browser.shows("There are no jobs yet.", "Signed in as reader with read-only access.")
+            browser.shows("There are no jobs yet.", "Signed in as reader, who may not run or change jobs.")
             assert "New job" not in browser.text()
             browser.open(f"{address}/ui/#/")
             browser.shows("There are no jobs yet.")

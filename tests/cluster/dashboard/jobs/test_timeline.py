@@ -11,6 +11,7 @@ import pytest
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, HOUR, MINUTE
 from tests.cluster.dashboard.conftest import Dashboard
+from tests.cluster.dashboard.runs.test_two_runs import evaluate
 from tests.support.features.browser import PHONE, WIDE, Browser
 from tests.support.features.hand import Hand
 from tests.support.waiting import until
@@ -38,18 +39,23 @@ def import_run(server, job: str, run: dict[str, Any]) -> bool:
     return True
 
 
+def add_job(dashboard: Dashboard, name: str, schedule: str, began: int, length: int) -> None:
+    """Create a job of the group `night` with one past run."""
+    server = dashboard.server
+    node = next(member for member in server.call("GET", "/v1/members") if member["Tags"].get("server") != "true")
+    fields = {"tags": {"node": node["Name"]}, "catchup": {"window": "1m"}, "concurrency_groups": ["night"]}
+    dashboard.job(name, schedule=schedule, timezone="UTC", **fields)
+    run: dict[str, Any] = {"group": began, "node_name": node["Name"], "state": "success", "exit_code": 0}
+    times = {"started_at": format_rfc3339(began), "finished_at": format_rfc3339(began + length)}
+    until(partial(import_run, server, name, run | times), 60, "the run is imported")
+
+
 @pytest.fixture
 def night(dashboard: Dashboard) -> Generator[Dashboard]:
     server = dashboard.server
     server.call("PUT", "/v1/groups/night", {"max": 1})
-    node = next(member for member in server.call("GET", "/v1/members") if member["Tags"].get("server") != "true")
     for name, due in (("night-backup", DUE), ("night-vacuum", DUE + 30 * MINUTE)):
-        fields = {"tags": {"node": node["Name"]}, "catchup": {"window": "1m"}, "concurrency_groups": ["night"]}
-        dashboard.job(name, schedule=daily(due), timezone="UTC", **fields)
-        began = due - DAY
-        run: dict[str, Any] = {"group": began, "node_name": node["Name"], "state": "success", "exit_code": 0}
-        times = {"started_at": format_rfc3339(began), "finished_at": format_rfc3339(began + 50 * MINUTE)}
-        until(partial(import_run, server, name, run | times), 60, "the run is imported")
+        add_job(dashboard, name, daily(due), due - DAY, 50 * MINUTE)
     until(lambda: server.call("GET", "/v1/timeline/overlaps?group=night")["total"], 60, "the lengths are known")
     yield dashboard
     dashboard.browser.size(*WIDE)
@@ -155,3 +161,40 @@ def test_a_node_that_is_away(night: Dashboard) -> None:
     browser.click(".tl-label button", "Away…")
     browser.shows(f"What if {node} were away on")
     assert browser.violations() == []
+
+
+def test_jobs_that_are_due_every_five_minutes(night: Dashboard) -> None:
+    browser, server = night.browser, night.server
+    for name in ("night-backup", "night-vacuum"):
+        server.call("POST", f"/v1/jobs/{name}/toggle")
+    hours = f"{DUE // HOUR % 24},{(DUE // HOUR + 1) % 24},{(DUE // HOUR + 2) % 24},{(DUE // HOUR + 3) % 24}"
+    for name in ("often-a", "often-b"):  # They are not due during the test, so their usual length stays.
+        add_job(night, name, f"*/5 {hours} * * *", DUE - DAY, 2 * MINUTE)
+    try:
+        until(lambda: server.call("GET", "/v1/timeline/overlaps?search=often")["total"], 60, "the lengths are known")
+        night.open("/timeline?q=often&range=month")
+        browser.shows("The overlaps go on, but are too many to mark after")
+        night.look("overlaps-month")
+        night.open("/timeline?q=often")
+        browser.click("[aria-label^='Move often']")
+        proposes(browser, f"2-59/5 {hours} * * *")
+        browser.shows("Solved")
+        night.look("overlaps-move")
+    finally:
+        night.look("last")
+        for name in ("often-a", "often-b"):
+            night.delete(name)
+
+
+def test_a_week_is_the_same_in_every_time_zone(dashboard: Dashboard) -> None:
+    browser, starts = dashboard.browser, []
+    period = "(module.shownPeriod().start + module.shownPeriod().length / 4 - Date.now()) / module.HOUR"
+    try:
+        for zone in ("Pacific/Auckland", "America/Los_Angeles"):
+            browser.open("about:blank")
+            browser.command("Emulation.setTimezoneOverride", {"timezoneId": zone})
+            dashboard.open("/timeline?range=week")
+            starts.append(evaluate(dashboard, "views/timeline/axis.js", period))
+    finally:
+        browser.command("Emulation.setTimezoneOverride", {"timezoneId": ""})
+    assert all(-1.5 < hours <= 0 for hours in starts), "it begins a quarter of a week before the last full hour"

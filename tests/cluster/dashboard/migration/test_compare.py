@@ -108,9 +108,13 @@ def test_see_what_differs(sides: TwoSides, tmp_path: Path) -> None:
     browser.click("a", "Open the job")
     browser.click("a", "Compare with the old scheduler")
     browser.shows("Newest differences")
+    browser.click("button", "Stop comparing…")
+    browser.click("dialog button", "Stop comparing")
+    browser.shows("export-prices is no longer compared.", "Last runs")
+    assert "export-prices" not in str(sides.call("GET", "comparisons"))
 
     sides.sign_in(sides.token("reader", "viewer"), "/compare?agreed_for=1s&status=green")
-    browser.shows("read-only")
+    browser.shows("may not run or change jobs")
     assert sides.rows() == ["import-orders", "send-invoices"]
     assert (sides.buttons(), browser.script("return document.querySelectorAll('td button').length")) == (
         {"Look now"},

@@ -133,16 +133,3 @@ def test_what_is_dimmed_or_equal(dashboard: Dashboard) -> None:
     assert evaluate(dashboard, "core/alignment.js", "arguments[0].map(module.stampOf)", lines) == stamps + [""] * 4
     reordered = "module.differences({ tags: { a: '1', b: '2' }, retries: 0 }, { tags: { b: '2', a: '1' }, retries: 1 })"
     assert evaluate(dashboard, "parts/difference.js", reordered) == {"retries": {"old": 0, "new": 1}}
-
-
-def test_messages_lose_the_advice_of_other_interfaces(dashboard: Dashboard) -> None:
-    dashboard.open("/jobs")
-    messages = {
-        "there is no role 'a': create it first": "there is no role 'a': create it first, under Settings, Access",
-        "there is no node 'a': GET /v1/nodes lists them": "there is no node 'a'",
-        "there is no channel 'a': dkron channel list shows them": "there is no channel 'a'",
-        "write a time such as 2030-01-15T12:00:00Z": "write a time such as 2030-01-15T12:00:00Z",
-    }
-    given = [*messages, "it was revoked at 2030-01-15T12:00:00.123456789Z"]
-    *said, revoked = evaluate(dashboard, "core/remedies.js", "arguments[0].map(module.inOwnWords)", given)
-    assert (said, "Jan 2030, " in revoked, "." in revoked) == ([*messages.values()], True, False)

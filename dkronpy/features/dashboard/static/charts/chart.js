@@ -91,7 +91,7 @@ function dates(ticks, step, zone) {
     const changed = day !== last;
     last = day;
     if (step >= DAY / SECOND) return show(tick * SECOND, 'day', zone);
-    const time = show(tick * SECOND, 'minute', zone);
+    const time = show(tick * SECOND, step < MINUTE / SECOND ? 'time' : 'minute', zone);
     return changed ? `${time}\n${show(tick * SECOND, 'day', zone)}` : time;
   });
 }

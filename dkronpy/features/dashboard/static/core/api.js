@@ -85,13 +85,13 @@ export async function post(path, body, options) {
 const DOUBT = 120_000;
 const unanswered = new Map();
 
-/** A `post` with an Idempotency-Key. If its answer gets lost and the user tries again, the server carries it out only once. */
-export async function postOnce(path, body) {
-  const request = JSON.stringify([path, body]);
+/** `ask` with an Idempotency-Key. If its answer gets lost and the user tries again, the server carries it out only once. */
+export async function askOnce(method, path, options) {
+  const request = JSON.stringify([method, path, options]);
   const key = unanswered.get(request) ?? crypto.getRandomValues(new Uint32Array(4)).join('-'); // randomUUID needs https
   unanswered.delete(request);
   try {
-    return await post(path, body, { headers: { 'Idempotency-Key': key } });
+    return await ask(method, path, { ...options, headers: { ...options.headers, 'Idempotency-Key': key } });
   } catch (error) {
     if (!(error.status < 500)) {
       unanswered.set(request, key);
@@ -99,6 +99,10 @@ export async function postOnce(path, body) {
     }
     throw error;
   }
+}
+
+export async function postOnce(path, body) {
+  return (await askOnce('POST', path, { body })).json();
 }
 
 /** Save a response as a file. Downloads are fetched, because a link can't send the token. */

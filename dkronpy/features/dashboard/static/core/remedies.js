@@ -3,10 +3,20 @@
 /** @type {Record<string, string>} Where each kind of thing is created. `util/missing.py` has the server's message. */
 const PLACES = { calendar: 'Settings, Calendars', channel: 'Notifications', 'concurrency group': 'Settings, Groups', role: 'Settings, Access', secret: 'Settings, Secrets' };
 
-/** @type {[RegExp, string][]} */
+/** @type {[RegExp, string][]} Advice that only a command can follow stays as it is. `test_remedies.py` lists it. */
 const REMEDIES = [
   [/[:;] (?:GET \/v1\/\S+|dkron [a-z -]+) (?:lists|shows) [^;.]*/g, ''],
-  [/ \(--[\w-]+\)/g, ''],
+  [/ \((?:--[\w-]+|see dkron [^)]+|dkron [^)]+, \?take=true)\)/g, ''],
+  [/ To (?:see which ones wait|test the channel): dkron .*/g, ' See Notifications.'],
+  [/with dkron execution list --status running/g, 'under Runs'],
+  [/(?<=see |: |, )dkron status(?! --)/g, 'the overview'],
+  [/enter "dkron node undrain [^"]+"/g, 'choose “Undrain” on its page'],
+  [/use "dkron job rerun ([^"]+)"/g, 'run $1 again'],
+  [/with dkron job edit(?: \S+)?/g, 'in the job’s form'],
+  [/cluster's env with dkron settings/g, 'variables under Settings, Cluster'],
+  [/what dkron secret set stores/g, 'stored secrets'],
+  [/set it again with dkron secret set \S+,/g, 'set it again under Settings, Secrets,'],
+  [/, or let `dkron apply` or --script FILE read the file/g, ''],
   [/with dkron secret set (\S+?)(,| and)/g, 'as the secret $1 under Settings, Secrets$2'],
   [/with dkron channel set \S+ --default/g, 'in its form'],
   [/: dkron channel set NAME --mail ADDRESS --host HOST/g, ' under Notifications'],
@@ -17,11 +27,13 @@ const REMEDIES = [
   [/dkron cut-over (?!-)[^\s)]+/g, '“Cut over”'],
   [/dkron give-back [^\s)]+/g, '“Give back”'],
   [/run dkron unpause/g, 'resume it'],
-  [/use dkron cluster remove/g, 'choose “Remove”'],
+  [/To resume it: dkron unpause/g, 'To go on, choose “Resume”.'],
+  [/(?:use|run) dkron cluster remove(?: (?!if )[^\s,.]+)?/g, 'choose “Remove” on its page'],
   [/: dkron token revoke \S+/g, ', revoke it under Settings, Access.'],
   [/use --no-service/g, 'install no service'],
   [/, or use --log/g, ''],
-  [/import it with --shadow/g, 'import it as a shadow'],
+  [/(import (?:it|it again|the crontab again)) with --shadow(?: --replace)?/g, '$1 as a shadow'],
+  [/end its comparison with --forget/g, 'choose “Stop comparing”'],
 ];
 
 /** A time that a message states. One that it gives as an example of the format has neither a fraction nor such a word before it. */

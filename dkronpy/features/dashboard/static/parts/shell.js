@@ -103,7 +103,7 @@ function Notices() {
       ${may('admin') && html`<button type="button" class="button" onClick=${resume}>Resume</button>`}
     </div>`}
     ${may('view') && !may('run') && html`<div class="notice" role="status">
-      Signed in as ${who.value.name} with read-only access.</div>`}`;
+      Signed in as ${who.value.name}, who may not run or change jobs.</div>`}`;
 }
 
 function View() {

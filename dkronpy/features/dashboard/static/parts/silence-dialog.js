@@ -1,9 +1,9 @@
 // The dialog that silences jobs, a node or a channel by name, and what it shares with those that take a failure.
 import { html, useState } from '../lib.js';
-import { post } from '../core/api.js';
+import { ask, get, postOnce } from '../core/api.js';
 import { overview } from '../core/live.js';
-import { givenName, isSignedIn, personOf } from '../core/person.js';
-import { show } from '../core/time.js';
+import { byPerson, givenName, isSignedIn } from '../core/person.js';
+import { ms, show } from '../core/time.js';
 import { Dialog, openDialog, toast } from './dialog.js';
 
 // ---- Shared parts
@@ -49,12 +49,24 @@ const EFFECTS = {
   channels: 'This channel gets no messages. The others still do.',
 };
 
-/** When people hear of these jobs again. An acknowledgement holds messages back too, and may outlast the silence. @param {string[]} jobs */
+/** The acknowledgements of these jobs. They hold messages back too. @param {any[]} silences @param {string[]} jobs */
+const acknowledgementsOf = (silences, jobs) => silences.filter((one) => one.taken && jobs.includes(one.jobs[0]));
+
+/** When people hear of these jobs again, and what becomes of their acknowledgements. @param {string[]} jobs */
 function afterwards(jobs) {
-  const taken = overview.value?.silences.find((one) => one.taken && one.active && jobs.includes(one.jobs[0]));
-  if (!taken) return 'When the silence ends, people hear what is still broken.';
-  const until = taken.active_until ? ` until ${show(taken.active_until, 'short')}` : '';
-  return `People hear what is still broken once the silence and the acknowledgement have both ended: ${personOf(taken.created_by)} has acknowledged ${taken.jobs[0]}${until}.`;
+  const silences = overview.value?.silences ?? [];
+  const [taken, ...more] = acknowledgementsOf(silences, jobs);
+  const others = silences.some((one) => one.active && !one.taken) ? ', unless another silence covers it' : '';
+  const replaced = more.length ? ' It replaces acknowledgements that would last longer.'
+    : taken ? ` If it ends before ${show(taken.until, 'short')}, it replaces the acknowledgement${byPerson(taken.created_by)}.` : '';
+  return `When the silence ends, people hear what is still broken${others}.${replaced}`;
+}
+
+/** Withdraw the acknowledgements that would hold back the message at the end of a new silence. @param {{jobs: string[], until: string | null}} silence */
+async function withdrawLonger({ jobs, until }) {
+  if (!until) return;
+  const longer = acknowledgementsOf(await get('silences'), jobs).filter((one) => ms(one.until) > ms(until));
+  for (const { id } of longer) await ask('DELETE', `silences/${encodeURIComponent(id)}`);
 }
 
 export const askToSilence = (props) => openDialog(SilenceDialog, props);
@@ -68,7 +80,7 @@ export function SilenceDialog({ kind, names, troubled = false, onClose }) {
   const lengths = { ...LENGTHS, ...(troubled && { success: 'Until it works again' }), other: 'Other' };
   const send = async () => {
     const end = length === 'success' ? {} : { for: length === 'other' ? other : length };
-    await post('silences', { [kind]: names, reason, name: givenName.value, until_success: troubled, ...end });
+    await withdrawLonger(await postOnce('silences', { [kind]: names, reason, name: givenName.value, until_success: troubled, ...end }));
     toast(`Silenced ${what}.`);
     onClose();
   };

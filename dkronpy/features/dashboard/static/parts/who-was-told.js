@@ -1,5 +1,6 @@
 // Who has heard of a job's trouble, and why the others have not.
 import { html } from '../lib.js';
+import { inOwnWords } from '../core/remedies.js';
 import { Card } from './page.js';
 import { Shown } from './state.js';
 
@@ -17,7 +18,7 @@ export function WhoWasTold({ told, aside }) {
   return html`<${Card} title="Who was told?" flush aside=${aside}><ul class="list runs">
     ${told.receivers.map(({ channel, state, explanation }) => html`<li key=${channel}>
       <${Shown} ...${STATES[state] ?? STATES.unknown} />
-      <span class="what path">${channel && html`<strong>${channel}: </strong>`}${explanation}</span>
+      <span class="what path">${channel && html`<strong>${channel}: </strong>`}${inOwnWords(explanation)}</span>
     </li>`)}
   </ul><//>`;
 }

@@ -70,7 +70,7 @@ function Standing({ comparison }) {
   const settled = standingOf(comparison) === 'here' && comparison.status !== 'unwatched' && !follows.length; // it need not become green
   return html`<${Card} title="Comparison"><div class="stack-small">
     <p class="path">${settled ? `It was cut over from ${schedulerOf(comparison)}, and runs here.` : inOwnWords(summary)}</p>
-    ${notes.map((note) => html`<p key=${note} class="muted path">${note}</p>`)}
+    ${notes.map((note) => html`<p key=${note} class="muted path">${inOwnWords(note)}</p>`)}
     <${Facts} facts=${[
       ['Runs', `${sideOf(comparison)}${side === 'there' ? '; here it is a shadow' : ''}`],
       ['Follows', follows.length > 0 && follows.map((parent) => html`<a key=${parent} href=${addressOf(parent)}>${parent}</a> `)],
@@ -126,7 +126,7 @@ function Machines({ machines }) {
     <tbody>${machines.map((machine) => html`<tr key=${machine.node}>
       <td class="first"><span class="name">${machine.node || 'all'}</span> ${machine.from_file && html`<span class="pill">from a file</span>`}</td>
       <td class="wide path">${countsOf(machine.counts) || html`<span class="muted">none yet</span>`}
-        ${(machine.problem || machine.absent) && html`<div class="small tone-warn sentence">${machine.problem || 'its scheduler doesn’t have the job'}</div>`}</td>
+        ${(machine.problem || machine.absent) && html`<div class="small tone-warn sentence">${inOwnWords(machine.problem) || 'its scheduler doesn’t have the job'}</div>`}</td>
       <td data-label="Starts">${delayOf(machine) || null}</td>
       <td data-label="Time zone">${machine.timezone || null}</td>
       <td class="nowrap" data-label="Records up to">${machine.watched_until && show(machine.watched_until)}</td>

@@ -2,6 +2,7 @@
 import { html, useState } from '../../lib.js';
 import { ask, get, jobPath, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { show } from '../../core/time.js';
 import { counted } from '../../core/words.js';
 import { attempt, Dialog, toast } from '../../parts/dialog.js';
@@ -23,12 +24,12 @@ export const cutOverGreen = (comparisons) => ({ way: CUT_OVER, names: new Set(co
 /** A switch in progress, or why the last one was called off; '' if there is neither. */
 export function switchOf(comparison) {
   const { job, side, move } = comparison;
-  if (!isSwitching(comparison)) return move?.failure ? `The switch was called off: ${move.failure}.` : '';
+  if (!isSwitching(comparison)) return move?.failure ? `The switch was called off: ${inOwnWords(move.failure)}.` : '';
   const [doing, way] = side === 'taking' ? ['cut over from', CUT_OVER] : ['given back to', GIVE_BACK];
   return [
     `It is being ${doing} ${schedulerOf(comparison)}.`,
     move.by_hand && `That is done by hand: switch it there, then run dkron ${way.command} --done ${job}.`,
-    move.waiting && `Not done yet: ${move.waiting}.`,
+    move.waiting && `Not done yet: ${inOwnWords(move.waiting)}.`,
     move.fires_wait_since && `Its runs have been waiting since ${show(move.fires_wait_since)}.`,
   ].filter(Boolean).join(' ');
 }

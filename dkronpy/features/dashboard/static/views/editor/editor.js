@@ -1,6 +1,6 @@
 // The job editor: a form with a preview and JSON beside it, and a diff before saving.
 import { html, signal, useEffect, useRef, useState } from '../../lib.js';
-import { ask, jobPath } from '../../core/api.js';
+import { ask, askOnce, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { inOwnWords } from '../../core/remedies.js';
 import { go, href, route } from '../../core/router.js';
@@ -95,7 +95,7 @@ function Form({ name, after, opened = null, start, pasted = false }) {
   const { stored, save, check, dialog } = useMergedSaving(form, JOB, opened, async (body, version) => {
     const response = version
       ? await ask('PUT', jobPath(version.record.name), { body, query: version.record.source ? { take: 'true' } : {}, headers: { 'If-Match': version.tag } })
-      : await ask('POST', 'jobs', { body, headers: { 'If-None-Match': '*' } });
+      : await askOnce('POST', 'jobs', { body, headers: { 'If-None-Match': '*' } });
     const { warnings = [] } = await response.json();
     toast(version ? `${version.record.name} was changed.` : `${body.name} was created.`);
     const unseen = warnings.filter(({ field }) => !form.warnings(field).length);

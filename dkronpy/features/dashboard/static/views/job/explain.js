@@ -3,6 +3,7 @@ import { html, useState } from '../../lib.js';
 import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { clock } from '../../core/prefs.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { go, href, route } from '../../core/router.js';
 import { ms, relative, show, zoneOf } from '../../core/time.js';
 import { momentOf, wallClock } from '../../core/wall-clock.js';
@@ -69,7 +70,7 @@ function Answer({ answer, job }) {
   const ran = answer.executions.filter((run) => run.attempt);
   const since = answer.definition_since && show(answer.definition_since, 'full', job.timezone);
   return html`<${Card} title="Explanation">
-      <p class="because"><${Result} of=${answer} /> ${answer.explanation}</p>
+      <p class="because"><${Result} of=${answer} /> ${inOwnWords(answer.explanation)}</p>
       ${since && html`<p class="muted small">By the job’s definition of <a href=${href(['jobs', job.name], { tab: 'changes' })}>${since}</a>.</p>`}
     <//>
     ${answer.told && html`<${WhoWasTold} told=${answer.told} aside=${answer.told.about} />`}
@@ -88,7 +89,7 @@ function Around({ answer, job }) {
         <span class="muted small"> ${relative(fire.at)}</span>
       </td>
       <td><${Result} of=${fire} /></td>
-      <td class="muted sentence wide">${fire === asked ? 'See above' : fire.explanation}</td>
+      <td class="muted sentence wide">${fire === asked ? 'See above' : inOwnWords(fire.explanation)}</td>
     </tr>`)}</tbody>
   </table></div>`;
 }

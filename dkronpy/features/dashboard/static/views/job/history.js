@@ -25,7 +25,7 @@ export function JobHistory({ job, beat }) {
     <${Chart} times=${points.times} series=${series} addresses=${points.addresses} zone=${job.timezone} told="${title} of the last ${points.times.length} runs, median ${span(median)}" /></div>`;
   return html`<${Card} title="History" aside="${data.more ? 'newest ' : ''}${data.id.length.toLocaleString('en')} runs"><div class="stack">
     <${Calendar} job=${job.name} days=${days} zone=${job.timezone} />
-    ${points.times.length > 1 && html`<div class=${points.median.late === null ? '' : 'halves'}>
+    ${new Set(points.times).size > 1 && html`<div class=${points.median.late === null ? '' : 'halves'}>
       ${chart('Duration', points.took, points.median.took)}
       ${points.median.late !== null && chart('Start delay', points.late, points.median.late)}
     </div>`}

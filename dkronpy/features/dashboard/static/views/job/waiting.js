@@ -27,7 +27,7 @@ export function JobWaiting({ job, beat, allows }) {
   return html`<${Card} title="Waiting" flush><ul class="list">
     ${used.map((group) => html`<${Group} key=${group.name} group=${group} />`)}
     ${asked.map((trigger) => html`<${Asked} key=${trigger.run_id} job=${job} trigger=${trigger} mayRun=${allows('run')} reload=${triggers.reload} />`)}
-    ${more > 0 && html`<li><span class="what muted">To see ${counted(more, 'more run')}, use <code>dkron trigger list --job ${job.name}</code>.</span></li>`}
+    ${more > 0 && html`<li><span class="what muted">${counted(more, 'more run is', 'more runs are')} due later.</span></li>`}
   </ul><//>`;
 }
 

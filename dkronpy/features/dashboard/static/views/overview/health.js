@@ -1,6 +1,7 @@
 // The faults of the cluster and its open alarms. If nothing at all is broken, one line says so.
 import { html } from '../../lib.js';
 import { connection, lostAt } from '../../core/live.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { href } from '../../core/router.js';
 import { relative, show, span } from '../../core/time.js';
 import { counted } from '../../core/words.js';
@@ -13,7 +14,7 @@ const sentence = (text) => text[0].toUpperCase() + text.slice(1);
 
 /** Describe the problems of the cluster; [] if it is healthy. */
 function faultsOf(state) {
-  const faults = [...state.issues];
+  const faults = state.issues.map(inOwnWords);
   if (!state.issues.length && !state.leader) faults.push('no server is the leader, so no jobs start'); // lasting problems are in the issues
   if (!state.issues.length && state.store !== 'ok') faults.push('the store can’t be reached');
   if (!state.issues.length && state.history !== 'ok') faults.push('the history can’t be reached: jobs still run, and the nodes keep their results');
@@ -34,7 +35,7 @@ export function Health({ state }) {
   return html`<div class="health">
     ${faults.length > 0 && html`<${Faults} faults=${faults} alarms=${state.alarms} />`}
     ${!faults.length && !broken && html`<${Verdict} ...${verdict}>No job is broken.<//>`}
-    ${state.warnings.map((text) => html`<p key=${text} class="state tone-warn"><${Icon} name="alert" />${sentence(text)}</p>`)}
+    ${state.warnings.map((text) => html`<p key=${text} class="state tone-warn"><${Icon} name="alert" />${sentence(inOwnWords(text))}</p>`)}
   </div>`;
 }
 
@@ -57,7 +58,7 @@ function Alarm({ alarm: { text, since, node } }) {
   const silenced = node !== '' && silencesOf('nodes', node).some(({ active, jobs, channels }) => active && !jobs.length && !channels.length);
   return html`<li class=${silenced ? 'calm' : ''}>
     <span class="state tone-bad"><${Icon} name="alert" />Alarm</span>
-    <span class="what">${text}${silenced && html`<${Silenced} />`}</span>
+    <span class="what">${inOwnWords(text)}${silenced && html`<${Silenced} />`}</span>
     <span class="since" title=${show(since)}>${relative(since)}</span>
     <span class="buttons">${node && !silenced && html`<${SilenceButton} kind="nodes" name=${node} />`}</span>
   </li>`;

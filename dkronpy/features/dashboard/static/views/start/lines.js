@@ -1,5 +1,6 @@
 // The lines of a pasted crontab: the jobs to choose from, the lines that can't become jobs, and what works differently.
 import { html } from '../../lib.js';
+import { inOwnWords } from '../../core/remedies.js';
 import { href } from '../../core/router.js';
 import { homeOf, inZone, show, VIEWER, zoneOf } from '../../core/time.js';
 import { Card } from '../../parts/page.js';
@@ -38,7 +39,7 @@ function Line({ line, name, chosen, onTick, onName }) {
       <p class="small muted">Line ${number}${user && `, as ${user}`}${job.executor_config.payload && ', with the text after % as its input'}</p>
       ${existing && html`<p class="small tone-warn"><a href=${href(['jobs', existing])}>${existing}</a> ${line.mends ? 'is its shadow already. It gets the file and the machine that you choose here.' : 'already has this command, and stays as it is.'}</p>`}
     </div>
-    ${errors.length > 0 && html`<p id="line-${number}-fault" class="small error" role="alert">${errors.map(({ field, message }) => `${field} ${message}`).join('; ')}</p>`}
+    ${errors.length > 0 && html`<p id="line-${number}-fault" class="small error" role="alert">${errors.map(({ field, message }) => `${field} ${inOwnWords(message)}`).join('; ')}</p>`}
   </li>`;
 }
 
@@ -50,7 +51,7 @@ function NextFires({ line: { fires, description, job } }) {
 export function Unread({ lines }) {
   return lines.length > 0 && html`<${Card} title="Not imported">
     <ul class="remarks">${lines.map(({ number, text, errors }) => html`<li key=${number}><span class="muted">Line ${number}</span>
-      <div><code>${text}</code><p class="tone-warn">${errors[0].message}</p></div></li>`)}</ul>
+      <div><code>${text}</code><p class="tone-warn">${inOwnWords(errors[0].message)}</p></div></li>`)}</ul>
   <//>`;
 }
 
