@@ -16,7 +16,7 @@ from dkronpy.api.base.schemas import Int64, RunId, Timestamp, time_or_null
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import MAX_SLOTS, ConcurrencyGroup
-from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.model.runs.execution import Execution, Reason
 from dkronpy.core.values.fields import check_group_name
 from dkronpy.core.values.scalars import as_int
 
@@ -127,7 +127,7 @@ class GroupRoutes(ContextResource, tag="groups"):
         waiting: dict[str, _Runs] = {}
         for execution in self._mirror.in_flight():
             run = (execution.job, execution.run_id)
-            if execution.awaits_slot or execution.holds_node_slots:
+            if execution.holds_node_slots or (execution.awaits_slot and execution.reason == Reason.GROUP_FULL):
                 for name in execution.node_groups:
                     (waiting if execution.awaits_slot else holding).setdefault(name, {})[run] = execution
             if execution.concurrency_group:

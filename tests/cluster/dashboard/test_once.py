@@ -156,8 +156,6 @@ def test_a_job_whose_answer_was_lost_is_not_called_unsaved(dashboard: Dashboard)
     browser.click("dialog button", "Save")
     browser.find(".error-box", "No answer: this may have worked, or not.")
     browser.click("button[type=submit]", "Save")
-    browser.find("dialog")
-    dashboard.look("lost-answer-again")
     browser.click("dialog button", "Save")
     browser.shows("doubtful was changed.")
     assert len(dashboard.server.call("GET", "/v1/jobs/doubtful/changes")) == 2

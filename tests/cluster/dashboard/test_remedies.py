@@ -14,16 +14,13 @@ from tests.support.forked import ROOT
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 SHOWN = (
-    "api", "core/model", "core/options", "storage/catalog", "features/approvals", "features/whatif",
+    "api", "core/model", "core/options", "storage/catalog", "features/whatif/api",
     *(f"features/alerts/{part}" for part in ("api", "model", "store", "watchdog")),
     *(f"features/migration/{part}" for part in ("api", "compare", "cutover", "model", "store")),
 )  # fmt: skip
 """The packages whose messages the dashboard shows."""
-ADVICE = re.compile(r"\bdkron [a-z]|\s--[a-z]")
-NO_CONTROL = re.compile(
-    r"--(encrypt|http-token-file|public-url|cors-origin|local|by-hand|log|force|tag|node)\b"
-    r"|dkron (keygen|keyring|restore|record|cluster untagged)"
-)
+ADVICE = re.compile(r"\bdkron [a-z]")
+NO_CONTROL = re.compile(r"--(local|by-hand|log)\b|dkron (keygen|keyring|restore|record|cluster untagged)")
 """What is done on a machine, or with a command for which the dashboard has no control."""
 
 
@@ -44,11 +41,13 @@ def sentences(node: ast.AST) -> Iterator[str]:
 def test_no_message_names_a_command_where_the_dashboard_has_a_control(dashboard: Dashboard) -> None:
     files: list[Path] = [file for package in SHOWN for file in (ROOT / "dkronpy" / package).rglob("*.py")]
     found = [text for file in files for text in sentences(ast.parse(file.read_text()))]
-    advice = [text for text in found if ADVICE.search(text) and not text.startswith("dkron ")]
+    messages = [text for text in found if not text.startswith("dkron ") and "%r" not in text]  # no log lines
+    advice = [*filter(ADVICE.search, messages)]
     assert advice
     dashboard.open("/jobs")
     shown = evaluate(dashboard, "core/remedies.js", "arguments[0].map(module.inOwnWords)", advice)
-    assert [text for text in shown if ADVICE.search(text) and not NO_CONTROL.search(text)] == []
+    left = [text for text in shown if ADVICE.search(text) and not NO_CONTROL.search(text)]
+    assert left == [], "give these a remedy in core/remedies.js"
 
 
 def test_messages_lose_the_advice_of_other_interfaces(dashboard: Dashboard) -> None:

@@ -190,7 +190,7 @@ def test_a_short_silence_after_an_acknowledgement_ends_with_a_message(on_call: D
         browser.click("dialog .mode", "Other")
         browser.fill("#silence-for", "2s")
         browser.click("dialog button", "Silence")
-        until(lambda: any("still fails" in one.text for one in chat.requests), 120, "its end is told")
+        until(lambda: any("is still broken" in one.text for one in chat.requests), 60, "its end is told")
     assert silences(on_call) == []
 
 

@@ -167,7 +167,7 @@ def test_jobs_that_are_due_every_five_minutes(night: Dashboard) -> None:
     browser, server = night.browser, night.server
     for name in ("night-backup", "night-vacuum"):
         server.call("POST", f"/v1/jobs/{name}/toggle")
-    hours = f"{DUE // HOUR % 24},{(DUE // HOUR + 1) % 24},{(DUE // HOUR + 2) % 24},{(DUE // HOUR + 3) % 24}"
+    hours = ",".join(map(str, sorted((DUE // HOUR + later) % 24 for later in range(5))))
     for name in ("often-a", "often-b"):  # They are not due during the test, so their usual length stays.
         add_job(night, name, f"*/5 {hours} * * *", DUE - DAY, 2 * MINUTE)
     try:
@@ -177,11 +177,10 @@ def test_jobs_that_are_due_every_five_minutes(night: Dashboard) -> None:
         night.look("overlaps-month")
         night.open("/timeline?q=often")
         browser.click("[aria-label^='Move often']")
-        proposes(browser, f"2-59/5 {hours} * * *")
+        proposes(browser, f"2-57/5 {hours} * * *")
         browser.shows("Solved")
-        night.look("overlaps-move")
+        browser.refused(400)  # Five minutes later, the last run would leave its hours.
     finally:
-        night.look("last")
         for name in ("often-a", "often-b"):
             night.delete(name)
 

@@ -2,11 +2,11 @@
 import { html } from '../lib.js';
 import { ms, now, show, span } from '../core/time.js';
 import { startDelay } from '../parts/runs.js';
-import { isOpen } from '../parts/state.js';
+import { hasBegun, isOpen } from '../parts/state.js';
 
 const WAITED = {
   overlap: 'waited for an earlier run to end', group_full: 'waited for a place in its group', no_target: 'waited for a node', no_report: 'waited for its report',
-  approval: 'waited for approval', excluded: 'waited for the end of a blackout', catching_up: 'waited for late runs',
+  approval: 'waited for approval', excluded: 'waited for the end of a blackout', catching_up: 'waited for late runs', rollout: 'waited for its turn',
 };
 const SECOND = 1000;
 
@@ -16,7 +16,7 @@ function phasesOf(run) {
   const own = run.attempt > 1 || run.trigger === 'backfill'; // its fire was long ago
   const due = own ? decided : Math.min(ms(run.fire_time ?? run.decided_at), decided);
   const end = run.finished_at ? ms(run.finished_at) : isOpen(run.state) ? now.value : ms(run.started_at ?? run.decided_at);
-  if (!run.attempt) return { due, phases: [{ name: 'waited', word: WAITED[run.reason] ?? 'waited', until: end }] };
+  if (!hasBegun(run)) return { due, phases: [{ name: 'waited', word: WAITED[run.reason] ?? 'waited', until: end }] };
   const retry = run.attempt > 1;
   const phases = [];
   if (decided - due >= SECOND) phases.push({ name: 'waited', word: 'waited for a leader', until: decided });
@@ -53,6 +53,6 @@ export function TimeSplit({ run, zone }) {
       ${parts.map((part) => html`<tr key=${part.word}><td>${part.word}</td><td class="number">${span(part.length)}</td></tr>`)}
     </tbody></table>`}
     <p class="muted small">${run.attempt > 1 ? 'decided' : 'due'} ${show(due, 'full', zone)}${run.started_at ? `, started ${show(run.started_at, 'time', zone)}` : ''}${
-      run.finished_at && run.attempt ? `, ended ${show(run.finished_at, 'time', zone)}` : ''}${late && `; start delay ${late}`}</p>
+      run.finished_at && hasBegun(run) ? `, ended ${show(run.finished_at, 'time', zone)}` : ''}${late && `; start delay ${late}`}</p>
   </div>`;
 }

@@ -7,7 +7,7 @@ const PLACES = { calendar: 'Settings, Calendars', channel: 'Notifications', 'con
 const REMEDIES = [
   [/[:;] (?:GET \/v1\/\S+|dkron [a-z -]+) (?:lists|shows) [^;.]*/g, ''],
   [/ \((?:--[\w-]+|see dkron [^)]+|dkron [^)]+, \?take=true)\)/g, ''],
-  [/ To (?:see which ones wait|test the channel): dkron .*/g, ' See Notifications.'],
+  [/To (?:see which ones wait|test the channel): dkron .*/g, 'See Notifications.'],
   [/with dkron execution list --status running/g, 'under Runs'],
   [/(?<=see |: |, )dkron status(?! --)/g, 'the overview'],
   [/enter "dkron node undrain [^"]+"/g, 'choose “Undrain” on its page'],
@@ -30,6 +30,7 @@ const REMEDIES = [
   [/To resume it: dkron unpause/g, 'To go on, choose “Resume”.'],
   [/(?:use|run) dkron cluster remove(?: (?!if )[^\s,.]+)?/g, 'choose “Remove” on its page'],
   [/: dkron token revoke \S+/g, ', revoke it under Settings, Access.'],
+  [/Write rollout: \{at_once: 1\}, (.*), or write (intended: \S+\])/g, 'Let the nodes take turns under Rollout, $1, or write $2 into the JSON'],
   [/use --no-service/g, 'install no service'],
   [/, or use --log/g, ''],
   [/(import (?:it|it again|the crontab again)) with --shadow(?: --replace)?/g, '$1 as a shadow'],

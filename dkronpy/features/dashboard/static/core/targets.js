@@ -1,4 +1,5 @@
 // The nodes that a job's tags choose, in words.
+import { counted } from './words.js';
 
 /**
  * Split a job's tag such as `web:2`. Without a count, it takes all nodes.
@@ -35,4 +36,22 @@ export function tagWords(tag) {
   const [key, ...value] = tag.split('=');
   const words = targetWords({ [key]: value.join('=') });
   return words[0].toUpperCase() + words.slice(1);
+}
+
+/**
+ * What narrows a job's tags for one run, such as "only on web1, web2".
+ * @param {{nodes: string[], tags: Record<string, string>}} only
+ */
+export function choiceWords({ nodes, tags }) {
+  const wanted = Object.entries(tags).map(([key, value]) => `${key}=${value}`).join(' and ');
+  return `only on ${nodes.join(', ') || 'nodes'}${wanted && ` with ${wanted}`}`;
+}
+
+/**
+ * Such as "2 nodes at a time, until 1 node has failed".
+ * @param {{at_once?: number | string, stop_after?: number | null}} rollout
+ */
+export function rolloutWords({ at_once: atOnce = 1, stop_after: stopAfter }) {
+  const share = Number(atOnce) ? counted(Number(atOnce), 'node') : `${atOnce} of the nodes`;
+  return `${share} at a time, ${stopAfter ? `until ${counted(stopAfter, 'node has', 'nodes have')} failed` : 'also after failures'}`;
 }

@@ -15,10 +15,10 @@ export const undelete = (name) => ask('POST', `deleted-jobs/${encodeURIComponent
 
 export const AFTER_DISABLING = 'Runs that are in progress or were started by hand continue: choose End to stop them. Other waiting runs are skipped.';
 
-/** End all runs of a job. Those that wait go first, or they would start in place of the others. */
-export async function endRuns(name) {
+/** End all runs of a job, or the one with `runId`. What waits goes first, or it would start in place of the others. */
+export async function endRuns(name, runId = '') {
   for (const status of ['queued', IN_PROGRESS]) {
-    const runs = await listRuns(name, status);
+    const runs = (await listRuns(name, status)).filter((run) => !runId || run.run_id === runId);
     await Promise.all([...Map.groupBy(runs, (run) => run.node_name).values()].map((ofNode) => endInTurn(name, ofNode)));
   }
 }

@@ -2,6 +2,7 @@
 import { html } from '../lib.js';
 import { href, route, setQuery } from '../core/router.js';
 import { show } from '../core/time.js';
+import { hasBegun } from './state.js';
 
 const FIRST = 'first';
 
@@ -25,7 +26,7 @@ export function PickHint({ zone }) {
 /** The button in a run's row. The earlier run comes first in the comparison. */
 export function Pick({ run }) {
   const { pick } = route.value.query;
-  if (!pick || !run.attempt) return null;
+  if (!pick || !hasBegun(run)) return null;
   const picked = pick === run.id;
   if (pick === FIRST || picked) return html`<button type="button" class="button pick" aria-pressed=${picked} onClick=${() => setQuery({ pick: picked ? FIRST : run.id })}>${picked ? 'Picked' : 'Pick'}</button>`;
   const [earlier, later] = [pick, run.id].sort((a, b) => a.localeCompare(b, 'en', { numeric: true }));

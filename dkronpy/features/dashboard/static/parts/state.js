@@ -20,6 +20,8 @@ const OPEN = ['queued', 'dispatched', 'running'];
 export const IN_PROGRESS = OPEN.join();
 
 export const isOpen = (state) => OPEN.includes(state);
+/** Whether the work on an execution's node has begun. One that waits for its turn already has the first attempt. */
+export const hasBegun = ({ attempt, state }) => attempt > (['queued', 'skipped', 'missed'].includes(state) ? 1 : 0);
 export const toneOf = (state) => STATES[state]?.tone ?? 'quiet';
 export const wordOf = (state) => STATES[state]?.word ?? state;
 
@@ -88,6 +90,8 @@ const REASONS = {
   too_many_targets: 'more matching nodes than one run can use',
   queue_full: 'the job’s queue was full',
   group_full: 'its concurrency groups were full',
+  rollout: 'other nodes went first',
+  rollout_stopped: 'the rollout was stopped',
   cancelled: 'cancelled before it started',
   deleted: 'the job was deleted while it was waiting',
   disabled: 'the job was disabled, not started yet or expired',
@@ -108,6 +112,7 @@ const REASONS = {
 const WAITING = {
   overlap: 'for an earlier run to end',
   group_full: 'for its concurrency groups',
+  rollout: 'for other nodes of the rollout',
   no_target: 'for a node with the job’s tags',
   no_report: 'for its report',
   approval: 'for approval',
@@ -119,7 +124,7 @@ const WAITING = {
 /** What prevented, delays or ended an execution, in one line; '' if its state, its output and its exit code say it all. */
 export function reasonOf(run) {
   const many = run.count > 1 ? `${run.count} runs: ` : '';
-  if (run.reason in SKIPS && run.error) return many + run.error;
+  if ((run.reason in SKIPS || run.reason === 'rollout_stopped') && run.error) return many + run.error;
   if (run.state === 'queued') return WAITING[run.reason] ?? (run.reason ? REASONS[run.reason] ?? run.reason : (ms(run.not_before) > now.value ? `to retry ${relative(run.not_before)}` : 'to retry'));
   if (run.reason) return many + (REASONS[run.reason] ?? run.reason);
   return run.error;

@@ -5,6 +5,7 @@ import { ask, get } from '../core/api.js';
 import { useEvents } from '../core/live.js';
 import { useLoad, useThrottled } from '../core/load.js';
 import { href } from '../core/router.js';
+import { counted } from '../core/words.js';
 import { confirmDeletion, jobsWith } from '../parts/deleting.js';
 import { attempt, Dialog } from '../parts/dialog.js';
 import { Icon } from '../parts/icons.js';
@@ -33,7 +34,7 @@ export function Groups() {
     reload();
   };
   return html`<${TabbedHeading} name="groups" about="Concurrency groups limit how many runs of their jobs are in progress at once.">
-      ${may('edit-all') && html`<button type="button" class="button primary" onClick=${() => setEditing({ name: '', max: 1, description: '' })}><${Icon} name="plus" />New group</button>`}
+      ${may('edit-all') && html`<button type="button" class="button primary" onClick=${() => setEditing({ name: '', max: 1, per_node: false, description: '' })}><${Icon} name="plus" />New group</button>`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">${data.length === 0 ? html`<${Empty}>No concurrency groups yet.<//>` : html`<div class="scroll"><table class="table as-cards">
@@ -41,7 +42,7 @@ export function Groups() {
         ${may('edit-all') && html`<th scope="col"><span class="unseen">Edit</span></th>`}</tr></thead>
       <tbody>${data.map((group) => html`<tr key=${group.name}>
         <td class="first"><a class="name opens" title="Jobs of this group" href=${href(['jobs'], { group: group.name })}>${group.name}</a>${group.description && html`<div class="muted small">${group.description}</div>`}</td>
-        <td class="nowrap wide" data-label="In use">${group.running_count} of ${group.max}</td>
+        <td class="nowrap wide" data-label="In use">${group.per_node ? `${counted(group.running_count, 'run')}, at most ${group.max} on each node` : `${group.running_count} of ${group.max}`}</td>
         <td data-label="Running"><${Users} uses=${group.running} count=${group.running_count} /></td>
         <td data-label="Waiting"><${Users} uses=${group.waiting} count=${group.waiting_count} /></td>
         ${may('edit-all') && html`<td class="acts"><div class="row"><button type="button" class="button" aria-label="Edit ${group.name}" onClick=${() => edit(group.name)}><${Icon} name="pencil" />Edit</button></div></td>`}
@@ -60,8 +61,8 @@ function Users({ uses, count }) {
 }
 
 function GroupDialog({ group, onClose }) {
-  const { name, max, description, source } = group;
-  const form = useDraft({ name, max, description }, Boolean(name));
+  const { name, max, per_node: perNode, description, source } = group;
+  const form = useDraft({ name, max, per_node: perNode, description }, Boolean(name));
   const { save } = useSaving(form);
   const query = source ? { take: 'true' } : {};
   const submit = (event) => {
@@ -80,6 +81,7 @@ function GroupDialog({ group, onClose }) {
       <div class="fields">
         <${Field} form=${form} field=${{ path: 'name', id: 'group-name', label: 'Name', kind: 'text', wide: true, required: true, onlyNew: true, empty: '' }} />
         <${Field} form=${form} field=${{ path: 'max', id: 'group-places', label: 'Limit', kind: 'number', wide: true, required: true, help: 'How many runs of the group’s jobs may be in progress at once.' }} />
+        <${Field} form=${form} field=${{ path: 'per_node', id: 'group-per-node', label: 'Count on each node', kind: 'flag', help: 'Otherwise the limit is for the whole cluster, and a run on many nodes counts once.' }} />
         <${Field} form=${form} field=${{ path: 'description', id: 'group-description', label: 'Description', kind: 'text', wide: true, empty: '' }} />
       </div>
       ${source && html`<p class="tone-warn">This group comes from ${source} on the servers. Saving detaches it: the directory no longer changes it.</p>`}

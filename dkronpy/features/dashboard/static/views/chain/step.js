@@ -11,10 +11,11 @@ import { RunFiles } from '../../parts/files.js';
 import { Icon } from '../../parts/icons.js';
 import { runAgain } from '../../parts/run-job.js';
 import { runHref } from '../../parts/runs.js';
-import { exitOf, reasonOf, Shown, State, wordOf } from '../../parts/state.js';
+import { exitOf, hasBegun, reasonOf, Shown, State, wordOf } from '../../parts/state.js';
 import { ApprovalCard } from '../run/approval.js';
 import { NO_OUTPUT } from '../run/details.js';
 import { EndButton } from '../run/execution.js';
+import { lastAttempts, Progress } from '../run/progress.js';
 import { awaitsApproval, detailOf, mainExecution, mainRun } from './data.js';
 
 /**
@@ -33,6 +34,9 @@ export function ChosenStep({ step, steps, onChange }) {
   const executions = [...step.runs, ...step.earlier_runs].flatMap((run) => run.executions);
   const execution = executions.find((one) => one.id === route.value.query.execution) ?? mainExecution(step);
   const asks = execution !== undefined && awaitsApproval(execution);
+  const begun = execution !== undefined && hasBegun(execution);
+  const nodes = lastAttempts(executions.filter((one) => one.run_id === execution?.run_id));
+  const mayEnd = allows?.('run') && execution && !execution.external_id;
   const blockers = steps.filter((other) => step.blocked_by.includes(other.job_name));
   return html`<div id="chosen-step" class="stack" role="tabpanel" aria-label=${name}>
     <header>
@@ -45,18 +49,19 @@ export function ChosenStep({ step, steps, onChange }) {
         <p class="muted small">${factsOf(step, execution)}</p>
       </div>
       <div class="row">
-        ${allows?.('run') && execution && !execution.external_id && html`<${EndButton} run=${execution} />`}
+        ${mayEnd && html`<${EndButton} run=${execution} nodes=${nodes} />`}
         <${RunAgain} step=${step} from="here" onChange=${onChange} />
         ${blockers.map((blocker) => html`<${RunAgain} key=${blocker.job_name} step=${blocker} from=${blocker.job_name} onChange=${onChange} />`)}
         ${allows?.('edit') && html`<a class="button" href=${href(['edit', name], { chain: execution?.run_id })}><${Icon} name="pencil" />Edit the job</a>`}
         ${may('edit') && html`<a class="button" href=${href(['new'], { after: name })}><${Icon} name="plus" />Add a step after this one</a>`}
       </div>
     </header>
+    ${nodes.length > 1 && html`<${Progress} nodes=${nodes} current=${execution?.node_name} mayEnd=${mayEnd} />`}
     ${executions.length > (mainExecution(step) ? 1 : 0) && html`<${Tries} step=${step} chosen=${execution} />`}
     ${asks && html`<${ApprovalCard} key=${execution.run_id} run=${execution} zone=${zoneOfJob(name)} onAnswered=${onChange} />`}
-    ${allows && !asks && (execution?.attempt && allows('output')
+    ${allows && !asks && (begun && allows('output')
     ? html`<${OutputPanel} key=${execution.id} path=${jobPath(name, 'executions', execution.id)} run=${execution} onEnd=${onChange} />`
-    : html`<p class="card empty">${execution?.attempt ? NO_OUTPUT : `This step has no output${step.state.startsWith('waiting') ? ' yet' : ''}. ${detailOf(step)}`}</p>`)}
+    : html`<p class="card empty">${begun ? NO_OUTPUT : `This step has no output${step.state.startsWith('waiting') ? ' yet' : ''}. ${detailOf(step)}`}</p>`)}
     ${allows?.('output') && execution && html`<${RunFiles} key=${execution.id} run=${execution} />`}
   </div>`;
 }

@@ -1,6 +1,6 @@
 // The job editor: a form with a preview and JSON beside it, and a diff before saving.
 import { html, signal, useEffect, useRef, useState } from '../../lib.js';
-import { ask, askOnce, jobPath } from '../../core/api.js';
+import { askOnce, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { inOwnWords } from '../../core/remedies.js';
 import { go, href, route } from '../../core/router.js';
@@ -94,7 +94,7 @@ function Form({ name, after, opened = null, start, pasted = false }) {
   const continues = useRef(false); // whether the form for the next step follows
   const { stored, save, check, dialog } = useMergedSaving(form, JOB, opened, async (body, version) => {
     const response = version
-      ? await ask('PUT', jobPath(version.record.name), { body, query: version.record.source ? { take: 'true' } : {}, headers: { 'If-Match': version.tag } })
+      ? await askOnce('PUT', jobPath(version.record.name), { body, query: version.record.source ? { take: 'true' } : {}, headers: { 'If-Match': version.tag } })
       : await askOnce('POST', 'jobs', { body, headers: { 'If-None-Match': '*' } });
     const { warnings = [] } = await response.json();
     toast(version ? `${version.record.name} was changed.` : `${body.name} was created.`);
@@ -111,7 +111,8 @@ function Form({ name, after, opened = null, start, pasted = false }) {
     event.preventDefault();
     if (hasWrongJson()) return form.refuse([WRONG_JSON]);
     continues.current = event.submitter?.name === 'continue';
-    return name ? check(() => setAsking(true)) : save();
+    if (!name) return save();
+    return errors.some(({ inDoubt }) => inDoubt) ? setAsking(true) : check(() => setAsking(true)); // the check would take the user's own change for another's
   };
   const store = () => {
     setAsking(false);
@@ -183,6 +184,7 @@ function Section({ form, section }) {
 function Part({ form, field }) {
   switch (field.kind) {
     case 'environment': return html`<${Environment} form=${form} path=${field.path} asText />`;
+    case 'switch': return html`<${Field} form=${form} field=${{ ...field, kind: 'flag', shown: Boolean(valueAt(form.draft, field.path)), write: (on) => form.change(field.path, on ? field.on : null) }} />`;
     case 'role': return html`<${RoleField} form=${form} field=${field} />`;
     case 'names': return html`<${Names} form=${form} path=${field.path} kind=${field.of} label=${field.label} one=${field.one} most=${field.most} help=${field.help} />`;
     default: return html`<${Field} form=${form} field=${field} />`;

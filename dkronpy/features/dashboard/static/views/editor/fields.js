@@ -67,6 +67,14 @@ export const SECTIONS = [
     ],
   },
   {
+    title: 'Rollout', hint: 'all its nodes start at once', when: hereOrWith('rollout'),
+    fields: [
+      { path: 'rollout', label: 'Let the nodes of a run take turns, in the order of their names', kind: 'switch', on: { at_once: 1, stop_after: null } },
+      { path: 'rollout.at_once', label: 'Nodes at a time', kind: 'text', placeholder: '1', when: (draft) => Boolean(draft.rollout), help: 'A number, or a percentage such as 25%.' },
+      { path: 'rollout.stop_after', label: 'Stop after failed nodes', kind: 'number', when: (draft) => Boolean(draft.rollout), help: 'The nodes that still wait are then skipped. If it is empty, the rollout goes on.' },
+    ],
+  },
+  {
     title: 'Overlap, retries and catch-up', hint: 'runs may overlap, no retries',
     when: (draft) => hereOrWith('concurrency_groups')(draft) || draft.retries > 0,
     fields: [
@@ -74,7 +82,7 @@ export const SECTIONS = [
         path: 'concurrency', label: 'If the previous run is still in progress', kind: 'choice', ifEmpty: 'allow',
         choices: { allow: 'run anyway', forbid: 'skip the new run', queue_one: 'queue one run', queue_newest: 'queue only the newest run', queue: 'queue the new run', cancel_other: 'end the previous run first', replace: 'kill the previous run first' },
       },
-      { path: 'concurrency_groups', label: 'Concurrency groups', one: 'Group', kind: 'names', of: 'group', most: 10, help: 'The job runs when one of them has room.' },
+      { path: 'concurrency_groups', label: 'Concurrency groups', one: 'Group', kind: 'names', of: 'group', most: 10, help: 'The job runs when one of them has room. Of those that count on each node, it needs all.' },
       { path: 'priority', label: 'Priority', kind: 'number', help: 'From −100 to 100. Higher goes first when jobs wait for the same group.' },
       { path: 'queue_limit', label: 'Queue limit', kind: 'number' },
       { path: 'retries', label: 'Retries', kind: 'number' },

@@ -1,5 +1,5 @@
 // What is set in each section of the job form, in a few words.
-import { targetWords } from '../../core/targets.js';
+import { rolloutWords, targetWords } from '../../core/targets.js';
 import { show } from '../../core/time.js';
 import { BLANK, SECTIONS, valueAt } from './fields.js';
 
@@ -48,6 +48,7 @@ const WORDS = {
   parameters: (list) => names(list.map((one) => one?.name)),
   tags: targetWords,
   'approval.role': (role) => `approved by ${role}`,
+  rollout: rolloutWords,
   same_node: () => 'on its parent’s node',
   wait_for_target: (length) => `waits up to ${length} for a node`,
   concurrency: (choice) => `if one is still running, ${OVERLAP.choices[choice || OVERLAP.ifEmpty] ?? choice}`,

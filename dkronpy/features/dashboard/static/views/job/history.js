@@ -5,6 +5,7 @@ import { useLoad } from '../../core/load.js';
 import { clock } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { dayKey, span } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { Card, Failure } from '../../parts/page.js';
 import { isOpen } from '../../parts/state.js';
 import { Calendar } from '../../charts/calendar.js';
@@ -23,7 +24,7 @@ export function JobHistory({ job, beat }) {
   if (!data || data.id.length < 2 || !Object.keys(days).length) return null;
   const chart = (title, series, median) => html`<div class="stack-small"><h3>${title}, median ${span(median)}</h3>
     <${Chart} times=${points.times} series=${series} addresses=${points.addresses} zone=${job.timezone} told="${title} of the last ${points.times.length} runs, median ${span(median)}" /></div>`;
-  return html`<${Card} title="History" aside="${data.more ? 'newest ' : ''}${data.id.length.toLocaleString('en')} runs"><div class="stack">
+  return html`<${Card} title="History" aside="${data.more ? 'newest ' : ''}${counted(new Set(data.id.map((id) => id.split('-')[0])).size, 'run')}"><div class="stack">
     <${Calendar} job=${job.name} days=${days} zone=${job.timezone} />
     ${new Set(points.times).size > 1 && html`<div class=${points.median.late === null ? '' : 'halves'}>
       ${chart('Duration', points.took, points.median.took)}

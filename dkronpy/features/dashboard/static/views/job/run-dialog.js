@@ -1,11 +1,12 @@
-// The dialog that runs a job, now or later, with parameters, an environment and a reason.
+// The dialog that runs a job, now or later, with parameters, a choice of nodes, an environment and a reason.
 import { html, useState } from '../../lib.js';
 import { may, useAccess } from '../../core/access.js';
-import { jobPath, postOnce } from '../../core/api.js';
+import { askOnce, jobPath } from '../../core/api.js';
 import { TYPES } from '../../core/parameters.js';
 import { relative, show } from '../../core/time.js';
 import { Dialog } from '../../parts/dialog.js';
 import { showRun } from '../../parts/run-requests.js';
+import { ALL_NODES, fieldsOf, NodeChoice } from './node-choice.js';
 
 /** `onDone` is called once the server has accepted the request. */
 export function RunDialog({ job, onClose, onDone }) {
@@ -14,6 +15,7 @@ export function RunDialog({ job, onClose, onDone }) {
   const [at, setAt] = useState('');
   const [why, setWhy] = useState('');
   const [given, setGiven] = useState({});
+  const [choice, setChoice] = useState(ALL_NODES);
   const [errors, setErrors] = useState([]);
   const said = (...fields) => errors.filter(({ field }) => fields.some((one) => field === one || field.startsWith(`${one}.`)));
   const named = job.parameters.flatMap(({ name }) => [`parameters.${name}`, `env.${name}`]);
@@ -34,14 +36,15 @@ export function RunDialog({ job, onClose, onDone }) {
       if (Object.hasOwn(env, name)) return setErrors([{ field: 'env', message: `has “${name}” twice: remove one of them` }]);
       env[name] = line.slice(equals + 1);
     }
-    const asked = {};
+    const asked = fieldsOf(choice);
     if (Object.keys(env).length) asked.env = env;
     if (Object.keys(given).length) asked.parameters = given;
     if (at) asked.at = new Date(at).toISOString();
     if (why) asked.description = why;
     let answer;
     try {
-      answer = await postOnce(jobPath(job.name, 'run'), asked);
+      // An older server would otherwise ignore the choice of nodes, and run the job on all of them.
+      answer = await (await askOnce('POST', jobPath(job.name, 'run'), { body: asked, headers: { Prefer: 'handling=strict' } })).json();
     } catch (fault) {
       return setErrors(fault.errors?.length ? fault.errors : [{ field: '', message: fault.message }]);
     }
@@ -51,9 +54,10 @@ export function RunDialog({ job, onClose, onDone }) {
   };
   return html`<${Dialog} title="Run ${job.name}" onClose=${onClose}>
     <form class="stack" onSubmit=${submit} onInput=${forget}>
-      ${rest.length > 0 && html`<div class="error-box" role="alert">${rest.map(({ field, message }) => `${field} ${message}`.trim()).join('; ')}</div>`}
+      ${rest.length > 0 && html`<div class="error-box" role="alert">${rest.map(({ field, message }) => (field ? `${field}: ${message}` : message)).join('; ')}</div>`}
       ${job.parameters.map((parameter) => html`<${Parameter} key=${parameter.name} parameter=${parameter} value=${given[parameter.name]}
         faults=${said(`parameters.${parameter.name}`, `env.${parameter.name}`)} onValue=${(value) => setGiven((old) => changed(old, parameter.name, value))} />`)}
+      <${NodeChoice} job=${job} choice=${choice} onChoice=${setChoice} />
       <${Line} id="run-at" label="When" help=${at ? `Runs on ${show(new Date(at).getTime())}, ${relative(new Date(at).getTime())}.` : 'Runs now. Enter a time in your time zone to run it later.'} faults=${said('at')}>
         ${(shared) => html`<input ...${shared} type="datetime-local" step="1" value=${at} onInput=${(event) => setAt(event.target.value)} />`}<//>
       ${mayEdit && html`<${Line} id="run-env" label=${job.parameters.length ? 'More environment variables' : 'Environment variables'} faults=${said('env').filter(({ field }) => !named.includes(field))}>

@@ -4,7 +4,7 @@ import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { clock } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
-import { targetWords } from '../../core/targets.js';
+import { rolloutWords, targetWords } from '../../core/targets.js';
 import { homeOf, inZone, relative, show, span, VIEWER } from '../../core/time.js';
 import { Command, scriptOf, TITLES } from '../../parts/command.js';
 import { Fires } from '../../parts/fires.js';
@@ -97,6 +97,7 @@ function JobFacts({ job }) {
     ['Variables from', code(file)],
     ['Timeout', /^[\d.]+$/.test(timeout) ? `${timeout}s` : timeout],
     ['Runs on', !elsewhere && (job.tags || job.every_node ? targetWords(job.tags) : 'any one node')],
+    ['Rollout', job.rollout && rolloutWords(job.rollout)],
     ['Overlap', !elsewhere && OVERLAPS[job.concurrency || 'allow']],
     ['Groups', job.concurrency_groups.length > 0 && html`<a href=${href(['groups'])}>${job.concurrency_groups.join(', ')}</a>`],
     ['Retries', job.retries ? `${job.retries}, first after ${job.retry.initial}, on ${job.retry.on === 'any' ? 'any node' : 'the same node'}` : ''],

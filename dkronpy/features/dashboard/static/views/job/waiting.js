@@ -4,6 +4,7 @@ import { ask, get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { personOf } from '../../core/person.js';
 import { href } from '../../core/router.js';
+import { choiceWords } from '../../core/targets.js';
 import { relative, show } from '../../core/time.js';
 import { counted } from '../../core/words.js';
 import { attempt } from '../../parts/dialog.js';
@@ -32,8 +33,8 @@ export function JobWaiting({ job, beat, allows }) {
 }
 
 function Group({ group }) {
-  const others = (uses) => [...new Set(uses.map((use) => use.job))].slice(0, 5).map((name) => html`<a key=${name} href=${href(['jobs', name])}>${name}</a> `);
-  return html`<li><span class="what">Group <strong>${group.name}</strong>: ${group.running_count} of ${group.max} ${group.max === 1 ? 'run' : 'runs'} in progress
+  const others = (uses) => [...new Set(uses.map((use) => use.job))].slice(0, 5).map((name, index) => html`${index > 0 && ', '}<a key=${name} href=${href(['jobs', name])}>${name}</a>`);
+  return html`<li><span class="what">Group <strong>${group.name}</strong>: ${group.per_node ? `${group.max} on each node; ${counted(group.running_count, 'run')}` : `${group.running_count} of ${counted(group.max, 'run')}`} in progress
     ${group.running.length > 0 && html` by ${others(group.running)}`}${group.waiting_count > 0 && html`; ${group.waiting_count} waiting${group.waiting.length > 0 && html`: ${others(group.waiting)}`}`}</span></li>`;
 }
 
@@ -42,6 +43,6 @@ function Asked({ job, trigger, mayRun, reload }) {
     await attempt(() => ask('DELETE', jobPath(job.name, 'triggers', trigger.run_id)), 'The run was cancelled.');
     reload();
   };
-  return html`<li><span class="what">Due ${show(trigger.at, 'full', job.timezone)} <span class="muted">(${relative(trigger.at)}) by <bdi>${personOf(trigger.triggered_by)}</bdi>${trigger.trigger_description && html`: <bdi>${trigger.trigger_description}</bdi>`}</span></span>
+  return html`<li><span class="what">Due ${show(trigger.at, 'full', job.timezone)}${trigger.only && `, ${choiceWords(trigger.only)}`} <span class="muted">(${relative(trigger.at)}) by <bdi>${personOf(trigger.triggered_by)}</bdi>${trigger.trigger_description && html`: <bdi>${trigger.trigger_description}</bdi>`}</span></span>
     ${mayRun && html`<button type="button" class="button" onClick=${cancel}>Cancel</button>`}</li>`;
 }

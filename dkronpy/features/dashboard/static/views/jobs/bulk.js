@@ -39,7 +39,7 @@ const ACTIONS = [
   },
   { word: 'Enable', past: 'enabled', icon: 'check', ...turning(false) },
   { word: 'Disable', past: 'disabled', icon: 'power', note: AFTER_DISABLING, ...turning(true) },
-  { word: 'End', need: 'run', past: 'ended', icon: 'stop', act: endRuns },
+  { word: 'End', need: 'run', past: 'ended', icon: 'stop', act: (name) => endRuns(name) },
   {
     word: 'Delete', need: 'edit', past: 'deleted', icon: 'trash', danger: true, note: AFTER_DELETING, order: dependentsFirst,
     objection: (job) => job.source && `defined in ${job.source} on the servers`, act: (name) => ask('DELETE', jobPath(name)), undo: undelete,

@@ -3,6 +3,7 @@ import { html, useState } from '../../lib.js';
 import { get, jobPath, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
+import { choiceWords } from '../../core/targets.js';
 import { relative, show } from '../../core/time.js';
 import { attempt } from '../../parts/dialog.js';
 import { Card, Facts, Failure } from '../../parts/page.js';
@@ -29,6 +30,7 @@ export function ApprovalCard({ run, zone, onAnswered }) {
     <${Facts} facts=${[
       ['Role', request.role],
       ['Answer by', html`${show(request.expires_at, 'full', zone)} <span class="muted">(${relative(request.expires_at)})</span>`],
+      ['Runs', request.only && choiceWords(request.only)],
       ['Parameters', pairsOf(request.env)],
       ...request.earlier_steps.flatMap(stepFacts),
       ...request.parents.flatMap(parentFacts),

@@ -6,7 +6,7 @@ import { lazy } from '../../parts/lazy.js';
 import { Failure } from '../../parts/page.js';
 import { compareHref } from '../../parts/pick-runs.js';
 import { dueOf, elapsed, runHref } from '../../parts/runs.js';
-import { toneOf } from '../../parts/state.js';
+import { hasBegun, toneOf } from '../../parts/state.js';
 import { definitionOf, Edits, editsBetween, runBefore } from './past.js';
 
 const Markdown = lazy(() => import('../../parts/markdown.js'), 'Markdown');
@@ -40,16 +40,16 @@ function Since({ run, good, job, changes }) {
   const [before, after] = [good, run].map((one) => definitionOf(one, job, changes));
   const edits = editsBetween(changes, good, run);
   const same = before && after && !changedFields(differences(before, after));
-  const variables = run.attempt > 0 ? Object.keys(differences(good.env, run.env)) : [];
+  const variables = hasBegun(run) ? Object.keys(differences(good.env, run.env)) : [];
   return html`
     ${same ? html`<p class="muted">${edits.length ? 'The job was changed, and changed back.' : 'The definition was the same.'}</p>` : html`<${Edits} edits=${edits} job=${job} />`}
     ${!(before && after) && html`<p class="muted">The definition of ${before ? 'this' : 'that'} run isn’t available.</p>`}
-    ${run.node_name && run.node_name !== good.node_name && html`<p>It ran on ${run.node_name} instead of ${good.node_name}.</p>`}
+    ${hasBegun(run) && run.node_name !== good.node_name && html`<p>It ran on ${run.node_name} instead of ${good.node_name}.</p>`}
     ${variables.length > 0 && html`<p>It got other values for <code>${variables.join(', ')}</code>.</p>`}`;
 }
 
 function Earlier({ run, job, good, previous }) {
-  const started = run.attempt > 0;
+  const started = hasBegun(run);
   return html`
     ${good ? html`<p><a href=${runHref(good)}>${dueOf(good, job.timezone)}</a><br /><span class="muted">ran ${elapsed(good)} on ${good.node_name}</span></p>`
       : html`<p class="muted">${previous ? 'No earlier run that is kept has succeeded.' : 'There is no earlier run.'}</p>`}

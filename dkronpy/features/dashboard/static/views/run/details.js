@@ -8,7 +8,7 @@ import { Command, TITLES } from '../../parts/command.js';
 import { changedFields, differences } from '../../parts/difference.js';
 import { Card, Facts } from '../../parts/page.js';
 import { elapsed } from '../../parts/runs.js';
-import { TRIGGERS } from '../../parts/state.js';
+import { hasBegun, TRIGGERS } from '../../parts/state.js';
 import { Why } from '../../parts/why.js';
 import { definitionOf } from './past.js';
 
@@ -46,7 +46,7 @@ export function ExecutionDetails({ run, job, changes, zone }) {
     ['Attempt', run.attempt > 1 && run.attempt],
     ['Exit code', run.exit_code],
     ['Earlier run', earlier && html`<a href=${href(['jobs', name, 'runs', earlier])}>${show(Number(earlier) / 1e6, 'full', zone)}</a>`],
-    ['Error', run.attempt > 0 && run.error], // the heading has the reason of the others
+    ['Error', hasBegun(run) && run.error], // the heading has the reason of the others
     ...usageOf(run),
     ['Group', run.concurrency_group],
     ['Environment', Object.keys(run.env).length ? html`<pre>${Object.entries(run.env).map(([key, value]) => `${key}=${value}`).join('\n')}</pre>` : ''],

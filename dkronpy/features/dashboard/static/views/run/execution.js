@@ -6,6 +6,7 @@ import { overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { personOf } from '../../core/person.js';
 import { redirect } from '../../core/router.js';
+import { choiceWords } from '../../core/targets.js';
 import { OutputPanel } from '../../output/panel.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { RunFiles } from '../../parts/files.js';
@@ -14,12 +15,13 @@ import { lazy } from '../../parts/lazy.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { runAgain } from '../../parts/run-job.js';
 import { dueOf, pastTimeOf, RunList, timeLeft } from '../../parts/runs.js';
-import { exitOf, isOpen, reasonOf, State } from '../../parts/state.js';
+import { exitOf, hasBegun, isOpen, reasonOf, State } from '../../parts/state.js';
 import { isTroubled, TroubleCard } from '../../parts/trouble.js';
 import { Beside, useEarlier } from './beside.js';
 import { Crumbs, ExecutionDetails, NO_OUTPUT } from './details.js';
 import { RunNotifications } from './notifications.js';
 import { useChanges } from './past.js';
+import { lastAttempts, Progress } from './progress.js';
 
 const ChainNote = lazy(() => import('../chain/note.js'), 'ChainNote');
 const ApprovalCard = lazy(() => import('./approval.js'), 'ApprovalCard');
@@ -60,24 +62,27 @@ export function Execution({ job: name, run: runId, id }) {
     ? 'Waiting: no server leads the cluster, so no run starts.' : 'Starting…'}</p><//>`;
   if (run.id !== id || !allows) return null; // until the address has changed
   const zone = job?.timezone ?? '';
-  const told = [pastTimeOf(run, zone), (run.state !== 'killed' || !run.ended_by) && reasonOf(run), run.ended_by && `ended by ${personOf(run.ended_by)}`, exitOf(run), timeLeft(run, job?.usual_seconds), run.recovered && 'the job works again'];
+  const nodes = lastAttempts(data.executions);
+  const told = [nodes.length > 1 && `on ${run.node_name}`, pastTimeOf(run, zone), (run.state !== 'killed' || !run.ended_by) && reasonOf(run), run.ended_by && `ended by ${personOf(run.ended_by)}`, exitOf(run), timeLeft(run, job?.usual_seconds), run.recovered && 'the job works again', data.only && `this run is ${choiceWords(data.only)}`];
+  const mayEnd = allows('run') && (job ? job.executor !== 'external' : isGone && !run.external_id);
   const parts = data.executions.slice(0, SHOWN);
   return html`
     <${Heading} title="${title}, ${dueOf(run, zone)}" crumbs=${crumbs}
         aside=${html`<div class="row"><${State} run=${run} retried=${run.attempt > 0 && run.attempt < data.executions[0].attempt} /><span class="muted">${told.filter(Boolean).join('; ')}</span></div>`}>
-      ${allows('run') && (job ? job.executor !== 'external' : isGone && !run.external_id) && html`<${EndButton} run=${run} />
+      ${mayEnd && html`<${EndButton} run=${run} nodes=${nodes} />
         ${job && !job.shadow && !data.executions.some((one) => isOpen(one.state)) && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`}
     <//>
     ${job && (run.parents.length > 0 || job.chain || job.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
     <div class="run-page">
       ${run.state === 'queued' && run.reason === 'approval' && !run.answer && html`<${ApprovalCard} key=${runId} run=${run} zone=${zone} onAnswered=${reload} />`}
-      ${run.attempt > 0 && (allows('output') ? html`<${OutputPanel} key=${run.id} path=${jobPath(name, 'executions', run.id)} run=${run} onEnd=${(record) => record && update(record)} />`
+      ${nodes.length > 1 && html`<${Progress} nodes=${nodes} current=${run.node_name} mayEnd=${mayEnd} />`}
+      ${hasBegun(run) && (allows('output') ? html`<${OutputPanel} key=${run.id} path=${jobPath(name, 'executions', run.id)} run=${run} onEnd=${(record) => record && update(record)} />`
         : html`<${Card} title="Output"><p class="muted">${NO_OUTPUT}</p><//>`)}
       ${job && html`<${Beside} run=${run} job=${job} earlier=${earlier} changes=${changes} />`}
       <div class="stack">
         ${parts.length > 1 && html`<${Card} title="Attempts and nodes of this run" flush aside=${data.executions.length > SHOWN && `${SHOWN} of ${data.executions.length}`}>
-          <${RunList} runs=${parts} current=${run.id} label=${(one) => (one.attempt ? `Attempt ${one.attempt}` : 'Not started')} /><//>`}
+          <${RunList} runs=${parts} current=${run.id} label=${(one) => (hasBegun(one) ? `Attempt ${one.attempt}` : 'Not started')} /><//>`}
         ${allows('output') && html`<${RunFiles} run=${run} />`}
         <${ExecutionDetails} run=${run} job=${job} changes=${changes.data} zone=${zone} />
         ${job && html`<${RunNotifications} job=${job} run=${run} beat=${beat} />`}
@@ -92,10 +97,11 @@ function updated(executions, record) {
   return [...others, { ...known, ...record }].sort((a, b) => b.attempt - a.attempt || (a.node_name < b.node_name ? -1 : 1));
 }
 
-/** Ends an execution that is in progress. */
-export function EndButton({ run }) {
+/** Ends an execution that is in progress. `nodes` are the `lastAttempts` of its run. */
+export function EndButton({ run, nodes = [] }) {
   const kill = async () => {
-    const text = run.attempt ? 'Its processes get TERM, and KILL if they don’t exit.' : 'It is waiting, and will not run.';
+    const effect = run.state === 'queued' ? 'It is waiting, and will not run.' : 'Its processes get TERM, and KILL if they don’t exit.';
+    const text = hasBegun(run) && nodes.some(({ reason }) => reason === 'rollout') ? `${effect} The rollout stops: the nodes that wait are skipped.` : effect;
     if (!(await confirm('End this execution', text, { action: 'End', danger: true }))) return;
     await attempt(() => post(`${jobPath(run.job_name, 'executions', run.id)}/kill`, {}), 'Ending the execution.');
   };
