@@ -15,7 +15,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.auth import audit
-from dkronpy.core.model.auth.job_values import flatten_job, is_job_write, with_job_values, without_defaults
+from dkronpy.core.model.auth.job_values import flatten_without_defaults, is_job_write, with_job_values
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.planner.state.rename import follow_renames
@@ -252,4 +252,4 @@ def describe_edits(edits: Sequence[Edit]) -> list[ChangeSchema]:
 
 def audited_values(job: Job) -> FieldValues:
     """Return what an audit event keeps of a definition that no edit records."""
-    return without_defaults(flatten_job(job))
+    return flatten_without_defaults(job)

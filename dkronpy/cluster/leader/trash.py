@@ -4,7 +4,7 @@ The record of each job says what is left to do, and each part can be repeated, s
 
 import asyncio
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import batched
@@ -46,6 +46,9 @@ _RETRY_SECONDS: Final = 2.0
 _EVENTS_PER_WRITE: Final = 100
 _ALL_EVENTS: Final = 1 << 30
 
+type _Deletions = Sequence[tuple[int, DeletedJob]]
+"""The deleted jobs that had one name, oldest first, each with its number in the trash."""
+
 
 class TrashKeeper:
     """The work of one leader."""
@@ -61,12 +64,12 @@ class TrashKeeper:
         """Save what is about to be purged of these jobs, each up to a time. Raises StoreError and HistoryError."""
         by_job = self._mirror.trash_by_job
         records = {
-            name: unmoved
+            name: sorted(unmoved, key=lambda pair: pair[1].since)
             for name in deleted.keys() & by_job.keys()
             if (
-                unmoved := {
-                    n: one for n, one in by_job[name].items() if not one.is_moved and one.since <= deleted[name]
-                }
+                unmoved := [
+                    (n, one) for n, one in by_job[name].items() if not one.is_moved and one.since <= deleted[name]
+                ]
             )
         }
         if not records:
@@ -75,21 +78,24 @@ class TrashKeeper:
             await self._history.catch_up()
             edits = dict(zip(records, await self._resources.catalog.jobs.list_edits_of_each([*records]), strict=True))
             await self._complete_audit_events(edits)
-            await run_for_each(
-                records, lambda name: self._move_in(name, records[name], edits[name]), MAX_BACKGROUND_REQUESTS
-            )
+            await self._commit(put for name in records for put in self._copy_edits(name, records[name], edits[name]))
+            await run_for_each(records, lambda name: self._move_in(name, records[name]), MAX_BACKGROUND_REQUESTS)
 
-    async def _move_in(self, name: str, records: Mapping[int, DeletedJob], edits: Sequence[Edit]) -> None:
+    def _copy_edits(self, name: str, records: _Deletions, edits: Sequence[Edit]) -> Iterator[Put]:
         start = 0
-        for number, record in sorted(records.items(), key=lambda pair: pair[1].since):  # Jobs can share a name.
-            target = trash_name((name, number))
-            own = [edit for edit in edits if start < edit.since <= record.since]
+        for number, record in records:
+            if not record.is_purged:
+                target = trash_name((name, number))
+                own = (edit for edit in edits if start < edit.since <= record.since)
+                yield from (Put(self._keys.old_edit(target, edit.since), encode(edit)) for edit in own)
             start = record.since
+
+    async def _move_in(self, name: str, records: _Deletions) -> None:
+        for number, record in records:
             if record.is_purged:  # Unlike a move, this works on a full disk.
                 await self._history.delete(name, until=record.since)
             else:
-                await self._commit(Put(self._keys.old_edit(target, edit.since), encode(edit)) for edit in own)
-                await self._move_executions(ExecutionQuery(job=name, until=record.since), target)
+                await self._move_executions(ExecutionQuery(job=name, until=record.since), trash_name((name, number)))
             await self._resources.catalog.trash.mark_moved((name, number), record)
 
     async def _complete_audit_events(self, edits: Mapping[str, Sequence[Edit]]) -> None:
@@ -114,8 +120,9 @@ class TrashKeeper:
             ).changes
         }
         await self._commit(Put(self._keys.audit_event(id), encode(events[id])) for id in events.keys() & in_store)
-        if audit_log is not None:
-            for batch in batched(events.items(), _EVENTS_PER_WRITE, strict=False):
+        if audit_log is not None:  # The archiver copies the events that have changed in the store.
+            only_archived = ((id, event) for id, event in events.items() if id not in in_store)
+            for batch in batched(only_archived, _EVENTS_PER_WRITE, strict=False):
                 await audit_log.write(dict(batch))
 
     async def run(self, clock_trusted_after: DurationNs) -> None:

@@ -2,7 +2,7 @@
 written into the events when the job is deleted."""
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -37,9 +37,10 @@ def with_job_values(event: audit.AuditEvent, edits: Sequence[Edit]) -> audit.Aud
     old = edits[index - 1].job if index else None
     if not _belongs_to_edit(event, old, edit):
         return event
-    before, after = (None if job is None else flatten_job(job) for job in (old, edit.job))
-    if before is None or after is None:
-        before, after = (values and without_defaults(values) for values in (before, after))
+    if old is None or edit.job is None:
+        before, after = (None if job is None else flatten_without_defaults(job) for job in (old, edit.job))
+    else:
+        before, after = (_flatten(job, _document_of(job)) for job in (old, edit.job))
     changes, cut = diff_for_audit(before, after)
     return msgspec.structs.replace(event, changes=changes, cut=cut)
 
@@ -54,17 +55,19 @@ def _belongs_to_edit(event: audit.AuditEvent, old: Job | None, edit: Edit) -> bo
     return event.by == edit.by and event.at - edit.since < SECOND and event.detail in ("", fields)
 
 
-def flatten_job(job: Job) -> FieldValues:
-    """Return a job's fields by their paths, with its secrets and the values of its variables concealed."""
+def _document_of(job: Job) -> dict[str, Any]:
     document = job.to_document()
     document["every_node"] = job.every_node  # Its shown value also changes with the tags.
+    return document
+
+
+def _flatten(job: Job, document: Mapping[str, Any]) -> FieldValues:
+    """Return fields of a job's document by their paths, with its secrets and the values of its variables concealed."""
     stored = dict(flatten_fields({"executor_config": job.executor_config, "processors": job.processors}))
     values = {path: _conceal_secret(path, stored.get(path, shown), shown) for path, shown in flatten_fields(document)}
-    schedules = document["schedules"]
-    parameters = document["parameters"]
-    if schedules:
+    if schedules := document.get("schedules"):
         values["schedules"] = Concealed(schedules, [{**e, "env": dict.fromkeys(e["env"], MASK)} for e in schedules])
-    if parameters:
+    if parameters := document.get("parameters"):
         values["parameters"] = Concealed(parameters, [{**p, "default": p["default"] and MASK} for p in parameters])
     return values
 
@@ -82,8 +85,12 @@ def _conceal_secret(path: str, value: Any, shown: Any) -> Any:
     return Concealed(value) if secret else value
 
 
-_DEFAULT_VALUES: Final = flatten_job(Job(""))
+_DEFAULT_DOCUMENT: Final = _document_of(Job(""))
+_DEFAULT_VALUES: Final = _flatten(Job(""), _DEFAULT_DOCUMENT)
 
 
-def without_defaults(values: FieldValues) -> FieldValues:
-    return {path: value for path, value in values.items() if path != "name" and value != _DEFAULT_VALUES.get(path)}
+def flatten_without_defaults(job: Job) -> FieldValues:
+    """Return what the audit log says about a whole job. Most fields are unset, and are not searched for passwords."""
+    document = _document_of(job)
+    given = {name: value for name, value in document.items() if name != "name" and value != _DEFAULT_DOCUMENT.get(name)}
+    return {path: value for path, value in _flatten(job, given).items() if value != _DEFAULT_VALUES.get(path)}
