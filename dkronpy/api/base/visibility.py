@@ -119,6 +119,8 @@ class Visibility:
         """Return the job as the caller may write it. Otherwise it could print return data that their roles hide."""
         if not job.parents or not self.access.allows(Permission.EDIT):
             return job
+        if self.all_output:
+            return replace(job, private_parents=())
         # A parent that doesn't exist yet is created by the same request.
         steps = self._mirror.chains.steps_of(job).values()
         sources = {*job.parents, *(name for step in steps for name in (step.name, *step.parents))} - {job.name}

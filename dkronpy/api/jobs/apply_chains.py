@@ -1,6 +1,7 @@
 """The rules by which `POST /v1/apply` replaces a chain as a whole. Nothing here writes."""
 
 import dataclasses
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
@@ -52,9 +53,13 @@ class ChainReplacement:
         self._errors: list[GraphError] = []
         self._successors: dict[str, str] = {}
         """For each job that goes, one of the request's jobs that take its place."""
+        steps: dict[str, list[JobPlan]] = {chain: [] for chain in request.chains}
         for plan in plans.values():
-            if plan.job.first_step and plan.job.chain in request.chains:
-                self._replace_chain(plan)
+            if plan.job.chain in steps:
+                steps[plan.job.chain].append(plan)
+        for plan in plans.values():
+            if plan.job.first_step and plan.job.chain in steps:
+                self._replace_chain(plan, steps[plan.job.chain])
             elif not plan.job.chain and plan.job.name in mirror.chains and (plan.stored is None or plan.former_name):
                 self._replace_chain_by_job(plan)
 
@@ -64,9 +69,8 @@ class ChainReplacement:
     def _is_in_set(self, job: Job) -> bool:
         return bool(job.applied_set) and job.applied_set == self._request.applied_set
 
-    def _replace_chain(self, first: JobPlan) -> None:
+    def _replace_chain(self, first: JobPlan, steps: Sequence[JobPlan]) -> None:
         chain = first.job.chain
-        steps = [plan for plan in self._plans.values() if plan.job.chain == chain]
         former_chains = {plan.stored.value.chain for plan in steps if plan.stored and plan.renamed_from}
         for name in {chain, *former_chains}:
             gone = self._leftovers(self._mirror.chains.get(name, {}).values())
@@ -107,15 +111,17 @@ class ChainReplacement:
     def find_errors(self, pruned: Collection[str]) -> Iterator[GraphError]:
         """`pruned` are further jobs that the request deletes."""
         yield from self._errors
+        planned_dependents = defaultdict[str, set[str]](set)
         for name, plan in self._plans.items():
+            for parent in plan.job.parents:
+                planned_dependents[parent].add(name)
             owner = plan.stored.value.chain if plan.stored else ""
             if owner and plan.job.chain not in ("", owner) and not (plan.renamed_from or owner in self._request.chains):
                 yield GraphError(name, "name", f"{name} is a step of the chain {owner}: choose another name")
+        affected = {*self._plans, *self._successors, *self._renamed, *pruned}
         for name, successor in self._successors.items():
-            stay = {*self._mirror.dependents.get(name, ())}.difference(self._successors, self._renamed, pruned)
-            users = {each for each in stay if each not in self._plans}
-            users.update(each for each, plan in self._plans.items() if name in plan.job.parents)
-            if users:
+            stay = {each for each in self._mirror.dependents.get(name, ()) if each not in affected}
+            if users := stay | planned_dependents[name]:
                 shown = {each if self._visibility.sees(each) else "a job that your roles don't show" for each in users}
                 problem = f"{name} would be deleted, but {join_names(sorted(shown))} depends on it"
                 yield GraphError(successor, "", f"{problem}: change that job, too, or keep the step")

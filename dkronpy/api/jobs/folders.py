@@ -107,7 +107,11 @@ class JobFilters(msgspec.Struct):
 
     async def select(self, request: Request, context: ApiContext) -> list[Versioned[Job]]:
         """Return the jobs that the caller may see and that match all filters, sorted by name."""
-        jobs = context.jobs(request)
+        if self.chain:
+            steps = sorted(context.services.mirror.chains.get(self.chain, ()))
+            jobs = [*filter(None, map(context.visibility(request).get_job, steps))]
+        else:
+            jobs = context.jobs(request)
         for test in (*self._definition_tests(), *self._state_tests(context)):
             jobs = [stored async for stored in cooperatively(jobs) if test(stored.value)]
         if words := set(self.search.lower().split()):
@@ -120,8 +124,6 @@ class JobFilters(msgspec.Struct):
             yield lambda job: part in job.name or part in job.displayname.lower()
         if self.owner:
             yield lambda job: job.owner == self.owner
-        if self.chain:
-            yield lambda job: job.chain == self.chain
         if self.group:
             yield lambda job: self.group in job.concurrency_groups
         if self.calendar:

@@ -370,7 +370,8 @@ def order_in_batches(
     sees: Callable[[str, str], bool] = lambda _job, _parent: True,
 ) -> list[list[str]]:
     """Return the names of the jobs in batches to be written one after the other. The jobs of a batch can be written at
-    the same time, because their parents are stored or in an earlier batch.
+    the same time, because their parents are stored or in an earlier batch. Chains are finished before others are begun,
+    because the leader holds back a new job, and checks it in every turn, until its dependents are written.
 
     `path` returns a job's position in the request, for errors. Jobs that are `coming` count as stored. A parent that
     `sees(job, parent)` hides from the author counts as missing. Raises SpecError if parents are missing, too many, or
@@ -391,7 +392,7 @@ def order_in_batches(
         dependents.update({name: len(mirror.dependents.get(name, set()).difference(jobs)) for name in dependents})
     over_limit = {parent: count for parent, count in dependents.items() if count > MAX_DEPENDENTS}
     try:
-        layers = topological_layers({name: parents(name) for name in jobs})
+        batches = topological_layers({name: parents(name) for name in jobs}, _BATCH_JOBS)
         for name, job in jobs.items():
             for parent in job.parents:
                 if mirror and not (parent in jobs or (parent in stored and sees(name, parent)) or parent in coming):
@@ -406,4 +407,4 @@ def order_in_batches(
         raise SpecError([(field(next(name for name in error.path if name in jobs)), str(error))]) from None
     if errors:
         raise SpecError(errors[:MAX_ERRORS])
-    return [names[start : start + _BATCH_JOBS] for names in layers for start in range(0, len(names), _BATCH_JOBS)]
+    return batches

@@ -1,5 +1,6 @@
 """Dependencies between jobs. A dependent job has no schedule: the runs of other jobs, its parents, start it."""
 
+from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum
@@ -99,7 +100,9 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def names(self) -> tuple[str, ...]:
-        return tuple(parent.job for parent in self.parents)
+        return tuple(
+            [parent.job for parent in self.parents]
+        )  # Every walk of the graph asks, and a generator is slower.
 
     @property
     def needs_only_one_parent(self) -> bool:
@@ -141,9 +144,10 @@ def find_ancestors(name: str, parents: Callable[[str], Collection[str]], limit: 
     return queue[1:]
 
 
-def topological_layers(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
+def topological_layers(jobs: Mapping[str, Collection[str]], max_width: int | None = None) -> list[list[str]]:
     """Group jobs into layers so that each job comes after its parents. `jobs` maps each job to its parents, and parents
-    that are not in `jobs` are ignored. Raises DependencyLoopError."""
+    that are not in `jobs` are ignored. With `max_width`, a layer's dependents come before the jobs that didn't fit into
+    it. Raises DependencyLoopError."""
     graph = {name: {parent for parent in parents if parent in jobs} for name, parents in jobs.items()}
     sorter = TopologicalSorter[str](dict.fromkeys(jobs, ()))  # Adding all jobs first keeps their order.
     for name, parents in graph.items():
@@ -151,9 +155,11 @@ def topological_layers(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
     with suppress(CycleError):  # The jobs of a loop never become ready, and are reported below.
         sorter.prepare()
     layers: list[list[str]] = []
-    while layer := sorter.get_ready():
-        layers.append(list(layer))
+    ready = deque(sorter.get_ready())
+    while layer := [ready.popleft() for _ in range(min(len(ready), max_width or len(ready)))]:
+        layers.append(layer)
         sorter.done(*layer)
+        ready.extendleft(reversed(sorter.get_ready()))
     placed = {name for layer in layers for name in layer}
     if remaining := {name: parents - placed for name, parents in graph.items() if name not in placed}:
         raise DependencyLoopError(_find_loop(remaining))

@@ -50,3 +50,9 @@ def test_sorts_jobs_after_their_parents(seed: int) -> None:
     assert place.keys() == graph.keys()
     for name, parents in graph.items():
         assert place[name] == max((place[parent] + 1 for parent in parents if parent in place), default=0)
+
+
+def test_narrow_layers_finish_chains_before_they_begin_others() -> None:
+    graph = {f"{chain}{step}": [f"{chain}{step - 1}"] for step in range(3) for chain in "abc"}
+    layers = [" ".join(layer) for layer in topological_layers(graph, 2)]
+    assert layers == ["a0 b0", "a1 b1", "a2 b2", "c0", "c1", "c2"]
