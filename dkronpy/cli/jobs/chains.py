@@ -23,11 +23,12 @@ _CHAIN_DETAILS = (
 
 
 def show_chain(context: CommandContext, _arguments: Namespace, steps: Sequence[Job]) -> None:
-    from dkronpy.cli.jobs.apply.exported import export_jobs
     from dkronpy.cli.runs.chains import describe_run, fetch_newest_run
 
     first = steps[0]
     if context.output.format.is_structured:
+        from dkronpy.cli.jobs.apply.exported import export_jobs
+
         documents = [*export_jobs(context, steps, mask=False).values()]
         context.output.print_data(documents[0] if len(documents) == 1 else documents)
         return

@@ -57,17 +57,21 @@ def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[di
             missing.append(f"{kind}/{name}")
             continue
         if kind == "job":
-            document = _export_job(context, shown, mask=not arguments.with_passwords)
+            definition = _read_definition(shown)
+            document = _export_job(context, shown, definition, mask=not arguments.with_passwords)
+            needed = _find_needs(definition)
         else:
             record = HANDLERS_BY_KIND[kind].record
             fields = {field.name: shown.get(field.name) for field in writable_fields(record)}
             document = {"kind": kind, "name": name, **_shorten(fields, record)}
+            escalation: Any = shown.get("escalate")
+            needed = [("channel", each) for each in escalation["to"] if each != OWNER_CHANNEL] if escalation else []
         if not arguments.with_passwords and (passwords := ", ".join(_find_passwords(document))):
             context.warn(f"{kind}/{name} is left out for a password in {passwords}: remove it, or add --with-passwords")
             is_complete = False
             continue
         documents[name if kind == "job" else f"{kind}.{name}"] = document
-        needs = sorted({*_find_needs(kind, shown)} - seen)
+        needs = sorted({*needed} - seen)
         seen.update(needs)
         queue += needs
     documents = _with_steps(documents, [job for job in chosen if job.get("chain") in whole_chains - {""}])
@@ -79,7 +83,7 @@ def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[di
 
 def export_jobs(context: CommandContext, jobs: Sequence[ShownJob], *, mask: bool) -> dict[str, Json]:
     """Return the documents for all steps of some chains."""
-    return _with_steps({job["name"]: _export_job(context, job, mask=mask) for job in jobs}, jobs)
+    return _with_steps({job["name"]: _export_job(context, job, _read_definition(job), mask=mask) for job in jobs}, jobs)
 
 
 def _with_steps(documents: dict[str, Json], steps: Sequence[ShownJob]) -> dict[str, Json]:
@@ -108,21 +112,22 @@ def _fetch(client: Client, kind: str, name: str) -> Mapping[str, Any] | None:
         return None
 
 
-def _find_needs(kind: str, shown: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    if kind == "job":
-        job = parse_document(Job, shown)
-        yield from (reference for reference in find_references(job) if reference.name not in ("", "(hidden)"))
-        yield from (("job", name) for name in job.parents)
-        yield from (("group", name) for name in job.concurrency_groups)
-        if job.approval and job.approval.role not in BUILT_IN_ROLES:
-            yield "role", job.approval.role
-    elif escalation := shown.get("escalate"):
-        yield from (("channel", name) for name in escalation["to"] if name != OWNER_CHANNEL)
+def _read_definition(shown: Mapping[str, Any]) -> Job:
+    """A server shows every field, and validating those that have their defaults would take most of the time."""
+    defaults = get_defaults(Job)
+    return parse_document(Job, {field: value for field, value in shown.items() if value != defaults.get(field)})
 
 
-def _export_job(context: CommandContext, shown: Any, *, mask: bool) -> Json:
+def _find_needs(job: Job) -> Iterator[tuple[str, str]]:
+    yield from (reference for reference in find_references(job) if reference.name not in ("", "(hidden)"))
+    yield from (("job", name) for name in job.parents)
+    yield from (("group", name) for name in job.concurrency_groups)
+    if job.approval and job.approval.role not in BUILT_IN_ROLES:
+        yield "role", job.approval.role
+
+
+def _export_job(context: CommandContext, shown: Any, job: Job, *, mask: bool) -> Json:
     """Return a job's document, and warn of what only the cluster that has the job takes back."""
-    job = parse_document(Job, shown)
     passwords = {field for field, _ in find_plaintext_secrets(job) if mask}
 
     def hide(path: str, options: Mapping[str, Any]) -> Json:
