@@ -1,6 +1,7 @@
 """Reads a cluster's jobs and past executions for `dkron replay`, through the API."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -22,6 +23,8 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.features.replay import recording
 
 _EXECUTIONS_PER_PAGE: Final = 1000
+_SHARED_EXECUTIONS_PER_JOB: Final = 5
+"""A request costs several times as much as this many further executions in a page."""
 _NO_OUTPUT_QUERY: Final = {"output_size_limit": "0"}
 _IGNORED_JOB_FIELDS: Final = frozenset({"executor_config", "processors", "metadata", "retention", "notify", "notes"})
 """Fields of jobs that don't matter here. Earlier releases may have accepted values that this one rejects."""
@@ -39,14 +42,14 @@ def read_recording_from_api(
     newest = [each for each in map(_parse_execution, page) if each.epoch and not each.reported]
     decided = max((each.fire - 1 for each in newest if each.trigger is Trigger.SCHEDULE), default=0)
     selected = _related_jobs(client.jobs(), names)
+    since = start - recording.LOOKBACK_NS
+    earlier = _read_newest_before(client, selected, since) if since > 0 else {}
     read: dict[str, tuple[list[Execution], list[Job]]] = {}
     unreadable: list[str] = []
     for number, name in enumerate(selected, 1):
         try:
-            read[name] = (
-                _read_executions(client, name, start - recording.LOOKBACK_NS),
-                _parse_definitions(client.changes(name)),
-            )
+            executions = [*_read_executions(client, name, since), *earlier.get(name, ())]
+            read[name] = executions, _parse_definitions(client.changes(name))
         except NotFound:
             continue  # it was deleted meanwhile
         except SpecError:
@@ -151,13 +154,31 @@ def _parse_counters(job: _Json) -> JobState:
 
 
 def _read_executions(client: Client, job: str, since: TimeNs) -> list[Execution]:
-    """Return a job's executions from a time on, and the newest earlier one of each retention category."""
+    """Return a job's executions from a time on."""
     query = {**_NO_OUTPUT_QUERY, "since": format_rfc3339(max(since, 1))}
-    documents = list(client.executions(job, query, page=_EXECUTIONS_PER_PAGE))
-    for states in recording.RETENTION_CATEGORIES if since > 0 else ():
-        query = {**_NO_OUTPUT_QUERY, "until": format_rfc3339(since - 1), "status": ",".join(states)}
-        documents += client.executions(job, query, limit=1)
+    documents = client.executions(job, query, page=_EXECUTIONS_PER_PAGE)
     return list({execution.key: execution for execution in map(_parse_execution, documents)}.values())
+
+
+def _read_newest_before(client: Client, jobs: Collection[str], time: TimeNs) -> dict[str, list[Execution]]:
+    """Return each job's newest execution of each retention category before a time. Most jobs are among the newest
+    executions of the cluster, or have none of a category, and then need no request of their own."""
+    found: dict[str, list[Execution]] = {job: [] for job in jobs}
+    limit = len(jobs) * _SHARED_EXECUTIONS_PER_JOB
+    for states in recording.RETENTION_CATEGORIES if jobs else ():
+        query = {**_NO_OUTPUT_QUERY, "until": format_rfc3339(time - 1), "status": ",".join(states)}
+        newest: dict[str, _Json] = {}
+        count = 0
+        for document in client.executions("", query, limit=limit, page=_EXECUTIONS_PER_PAGE):
+            newest.setdefault(document["job_name"], document)
+            count += 1
+        for job in jobs:
+            if job in newest:
+                found[job].append(_parse_execution(newest[job]))
+            elif count == limit:
+                with suppress(NotFound):  # It was deleted meanwhile.
+                    found[job] += map(_parse_execution, client.executions(job, query, limit=1))
+    return found
 
 
 def _parse_execution(document: _Json) -> Execution:
