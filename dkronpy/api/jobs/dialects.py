@@ -38,8 +38,8 @@ class Dialect(Enum):
 
 def is_short(data: dict[str, Any]) -> bool:
     """Whether the top level says what to run. Programs for Dkron 0 may send a `command` beside `executor_config`."""
-    config = object_or_empty(data.get("executor_config"))
-    return any(data.get(option) and option not in config for option in ("command", "url", "script"))
+    given = data.keys() & {"command", "url", "script"}
+    return any(data[option] and option not in object_or_empty(data.get("executor_config")) for option in given)
 
 
 def translate(data: dict[str, Any], dialect: Dialect) -> tuple[dict[str, Any], Notes]:

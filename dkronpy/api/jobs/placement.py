@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from difflib import get_close_matches
-from functools import cache
 
 import msgspec
 from msgspec.structs import replace
@@ -130,14 +129,16 @@ class Placements:
 def node_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
     """Return a function that gives the warnings of a saved job that depend on its nodes, as (field, message)."""
     refusals = refusal_warnings(services)
-    candidates = cache(lambda: candidates_of(services))
+    candidates: CandidateNodes | None = None
     groups = services.mirror.concurrency_groups
 
     def warnings(job: Job) -> list[tuple[str, str]]:
+        nonlocal candidates
         names = [name for name in job.concurrency_groups if not (name in groups and groups[name].value.per_node)]
         if not names or job.rollout or "concurrency_groups" in job.intended:
             return refusals(job)
-        fit = candidates().for_job(job)
+        candidates = candidates or candidates_of(services)
+        fit = candidates.for_job(job)
         if (nodes := min(fit.limit, len(fit.alive))) < 2:
             return refusals(job)
         fact = f"{join_names_with_verb(names, 'counts', 'count')} runs, and each run starts on {nodes} nodes at once"

@@ -98,7 +98,8 @@ def needs_this_release(executor: str, config: Mapping[str, str]) -> bool:
     text = "".join(config.values())
     if "{{" in text and (uses_variables(config) or find_file_paths(config.get("env", ""))):
         return True
-    has_home = executor == "shell" and any(HOME_PATTERN.match(config.get(each, "")) for each in ("cwd", "env_file"))
+    paths = config.keys() & {"cwd", "env_file"}
+    has_home = executor == "shell" and any(HOME_PATTERN.match(config[each]) for each in paths)
     return has_home or (executor != EXTERNAL_EXECUTOR and ADD_MASK_COMMAND in text)
 
 

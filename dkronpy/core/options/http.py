@@ -218,7 +218,7 @@ def _compile_pattern(text: str) -> Pattern:
 def find_slow_pattern(executor: str, config: Mapping[str, str]) -> list[FieldProblem]:
     """Return a problem if a new job's `expectBody` would take too long to compile. A stored job has no such budget."""
     text = config.get("expectBody", "") if executor == HTTP_DESCRIPTION.name else ""
-    if len(text) <= _MAX_PATTERN_CHARS and _has_many_wide_ranges(text):
+    if 0 < len(text) <= _MAX_PATTERN_CHARS and _has_many_wide_ranges(text):
         try:
             compile_go_pattern(text)
         except PatternError:

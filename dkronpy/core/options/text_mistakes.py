@@ -55,7 +55,7 @@ def find_text_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[Fie
     field = f"executor_config.{option}"
     command = config.get(option, "")
     if executor == SHELL_DESCRIPTION.name:
-        if re.search(r"^~|\$[{A-Za-z_]", HOME_PATTERN.sub("", config.get("cwd", ""))):
+        if (cwd := config.get("cwd")) and re.search(r"^~|\$[{A-Za-z_]", HOME_PATTERN.sub("", cwd)):
             yield (
                 "executor_config.cwd",
                 "only has ~ or $HOME replaced, at its start: write the path, or cd in the command",

@@ -334,7 +334,7 @@ class JobRecordWriter(Writer):
             record = DeletedJob(current.value, counters, since, by, is_purged=not to_trash)
             operations.append(Put(keys.trash(*id), encode(record)))
         # Each kind of record declares what happens to it when its job is deleted.
-        return guards, operations, plan_cascade(self._mirror, name, self._mirror.jobs, lambda rules: rules.job)
+        return guards, operations, plan_cascade(self._mirror, name, self._mirror.jobs, attrgetter("job"))
 
     async def delete_ephemeral(self, edited: Mapping[str, TimeNs]) -> dict[str, writing.JobError]:
         """Delete ephemeral jobs in few commits, and return the errors of those that can't be deleted. `edited` has the
