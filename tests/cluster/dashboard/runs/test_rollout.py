@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
+from tests.cluster.dashboard.runs.test_two_runs import evaluate
 from tests.support.agents.dialling import KEY, Branch, issue, member
 from tests.support.features.browser import Browser
 from tests.support.processes import HOST, Agent
@@ -96,15 +97,16 @@ def test_a_rollout_from_the_form_to_its_end(dashboard: Dashboard, fleet: Agent, 
     dashboard.look("ran-on-nodes")
 
     (tmp_path / "go").unlink()
+    fleet.job("check", "true", schedule="", parent_job="patch")  # so that the run is shown on the page of a chain
     browser.open(f"{page}/jobs/patch")
     browser.click("button", "Run now")
     shows_progress(browser, "1 done web1 1 running web2 1 waiting web3")
-    browser.find(".runs .state", "Running")
+    browser.find("#chosen-step > header .state", "Running")
+    dashboard.look("rollout-in-chain")
     browser.click("button", "End on all nodes")
     browser.click("dialog button", "End")
     browser.until("!document.querySelector('.progress button')")
     browser.find(".progress li", "killed")
-    dashboard.look("rollout-ended")
     browser.refused(409)
 
     browser.open(f"{page}/edit/patch")
@@ -113,3 +115,11 @@ def test_a_rollout_from_the_form_to_its_end(dashboard: Dashboard, fleet: Agent, 
     browser.click("dialog button", "Save")
     browser.shows("patch was changed.")
     assert fleet.get("/v1/jobs/patch")["rollout"] is None
+
+
+def test_a_retried_node_counts_once(dashboard: Dashboard) -> None:
+    attempts = [("a", 1, {}), ("a", 2, {}), ("b", 1, {}), ("d", 2, {"retry_of": "b"}), ("c", 1, {})]
+    executions = [{"node_name": node, "attempt": attempt, **more} for node, attempt, more in attempts]
+    dashboard.open("/jobs")
+    last = evaluate(dashboard, "views/run/progress.js", "module.lastAttempts(arguments[0])", executions)
+    assert [(one["node_name"], one["attempt"]) for one in last] == [("a", 2), ("c", 1), ("d", 2)]

@@ -4,6 +4,7 @@ import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { visible } from '../../core/visible.js';
 import { shownState } from '../../parts/chain-state.js';
+import { hasBegun } from '../../parts/state.js';
 
 /**
  * @typedef {{id: string, job_name: string, run_id: string, attempt: number, node_name: string, state: string, chain_time: string | null, last_line: string,
@@ -53,13 +54,14 @@ function withApprovals(chain) {
 export const mainRun = (step) => step.runs.find((run) => run.state === step.state);
 
 /**
- * The execution that best explains a step's state: among each node's last attempt, one that did not succeed.
+ * The execution that best explains a step's state: among each node's last attempt, one that did not succeed. Nodes that never had their turn come last.
  * @param {Step} step
  */
 export function mainExecution(step) {
   const executions = mainRun(step)?.executions ?? [];
   const last = [...new Map(executions.map((one) => [one.node_name, one])).values()];
-  return last.findLast((one) => (one.state === 'success') === (step.state === 'success'));
+  const fitting = last.filter((one) => (one.state === 'success') === (step.state === 'success'));
+  return fitting.findLast(hasBegun) ?? fitting.at(-1);
 }
 
 /**

@@ -6,7 +6,7 @@ import { Card } from '../../parts/page.js';
 import { runHref } from '../../parts/runs.js';
 import { exitOf, isOpen, reasonOf, Shown, STATES } from '../../parts/state.js';
 
-/** @typedef {{id: string, job_name: string, run_id: string, node_name: string, attempt: number, state: string}} NodeExecution */
+/** @typedef {{id: string, job_name: string, run_id: string, node_name: string, attempt: number, state: string, retry_of?: string}} NodeExecution */
 
 const NAMED_NODES = 24;
 const NAMED_REASONS = 5;
@@ -20,12 +20,10 @@ const STAGES = [
   { ...STATES.skipped, tone: 'warn', word: 'skipped', states: ['skipped', 'missed'] },
 ];
 
-/** The last attempt on each node, by name. A run that began on one node has none, even if it was retried on another. @param {NodeExecution[]} executions */
+/** The last attempt on each node, by name. A retry on another node takes the place of the one that it repeats. @param {NodeExecution[]} executions */
 export function lastAttempts(executions) {
-  if (executions.filter(({ attempt }) => attempt <= 1).length < 2) return [];
-  const byNode = new Map(executions.toSorted((a, b) => a.attempt - b.attempt).map((one) => [one.node_name, one]));
-  byNode.delete('');
-  return [...byNode.values()].sort((a, b) => (a.node_name < b.node_name ? -1 : 1));
+  const retried = new Set(executions.map((one) => `${one.attempt - 1} ${one.retry_of ?? one.node_name}`));
+  return executions.filter((one) => one.node_name && !retried.has(`${one.attempt} ${one.node_name}`)).sort((a, b) => (a.node_name < b.node_name ? -1 : 1));
 }
 
 /** @param {NodeExecution} execution */
