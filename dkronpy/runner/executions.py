@@ -299,13 +299,9 @@ class ExecutionManager(ExecutionListener):
         execution.finished = journal.Finished(execution.id, replace(execution.ended, tail=kept_tail, data=kept_data))
         execution.http_task = None
         self._record(execution.finished)
-        if execution.packing is not None:
-            self.flush_journal()
-            deleting = self._loop.run_in_executor(None, self._files.delete_directories, execution.id)
-            deleting.add_done_callback(lambda _: self._files.remove(execution.id))
-        elif has_files:
+        if has_files or execution.packing is not None:
             self.flush_journal()  # or a crash would lose the result with its file
-            self._files.remove(execution.id)
+            self._loop.run_in_executor(None, self._files.remove, execution.id)
         if execution.cgroup is not None:
             execution.cgroup.remove()
         self._emit(execution.ended)
@@ -313,7 +309,7 @@ class ExecutionManager(ExecutionListener):
     def _needs_packing(self, execution: LocalExecution) -> bool:
         if execution.is_receiving_files:
             return True
-        return not self._files.remove_empty_directories(execution.key.job, execution.id, execution.main)
+        return not self._files.release_empty_directories(execution.key.job, execution.id, execution.main)
 
     def _pack_files(self, execution: LocalExecution, finish: Callable[[], None]) -> None:
         """Pack the job's files in the background, and then call `finish`. After a crash, the next runner does it."""

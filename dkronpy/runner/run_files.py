@@ -14,8 +14,9 @@ import logging
 import os
 import shutil
 import stat
+import threading
 from collections.abc import Collection, Set
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from itertools import count
 from pathlib import Path
 from typing import Final
@@ -25,7 +26,7 @@ from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VA
 from dkronpy.core.options.script import Script
 from dkronpy.runner.archives import archive_path, inbox_path, pack
 from dkronpy.runner.directories import delete_directory, read_result_file
-from dkronpy.runner.spare_directories import SpareDirectories
+from dkronpy.runner.spare_directories import SpareDirectories, is_empty_directory
 from dkronpy.runner.spool import Spool, spool_name
 from dkronpy.runner.system.mounts import touches_drive
 from dkronpy.runner.system.process import MainProcess, UnixAccount, has_process_group
@@ -50,6 +51,8 @@ class RunFiles:
         self._root = f"{spool.path}/files"
         self._prefix = f"dkron-{spool.id}-"
         self._spares = SpareDirectories(f"{spool.path}/spare")
+        self._script_lock = threading.Lock()
+        """Keeps `remove` from deleting a script's directory while another execution claims it."""
 
     def create(
         self, dispatch: Dispatch, script: Script | None, account: UnixAccount | None, drives: Set[str]
@@ -99,13 +102,15 @@ class RunFiles:
         name = spool_name(dispatch.key)
         base = _find_temporary_directory(drives) if account else self._root
         label = _label_script(dispatch.job, script, account) if script else name
-        directory = _claim_directory(f"{base}/{self._prefix}{label}")
-        try:
-            os.symlink(directory, f"{self._root}/{name}")
-        except OSError:
-            _release_directory(directory, name)
-            raise
-        _write(f"{directory}/{name}{_USE_SUFFIX}", b"", 0o400, None)
+        with self._script_lock if script else nullcontext():
+            directory = _claim_directory(f"{base}/{self._prefix}{label}")
+            try:
+                os.symlink(directory, f"{self._root}/{name}")
+            except OSError:
+                _release_directory(directory, name)
+                raise
+            if script:
+                _write(f"{directory}/{name}{_USE_SUFFIX}", b"", 0o400, None)
         os.chmod(directory, 0o711)
         return directory
 
@@ -116,12 +121,15 @@ class RunFiles:
         """Return what the job has left in `$RETURN_DATA_FILE` as JSON, and any problem with it."""
         return read_result_file(Path(self._find_directory(name) or self._root, name))
 
-    def remove_empty_directories(self, job: str, name: str, main: MainProcess | None) -> bool:
+    def release_empty_directories(self, job: str, name: str, main: MainProcess | None) -> bool:
         """Return whether the job has left no files, and has none of its parents."""
         # A process that the run has left behind could put its files among those of the job's next run.
         if not (main and has_process_group(main)) and self._spares.put(job, f"{self._root}/{name}{_RETURN_SUFFIX}"):
             return True
         for path in self._list_directories(name):
+            # Deleting a directory may wait for the disk, so it is left to `remove` if that follows anyway.
+            if path.startswith(f"{self._root}/{self._prefix}") and is_empty_directory(path):
+                continue
             try:
                 os.rmdir(path)
             except OSError:
@@ -132,14 +140,6 @@ class RunFiles:
         """Return the size of the archive with the job's files, and any problem. This is too slow for the event loop."""
         directory = f"{self._find_directory(name) or self._root}/{name}{_RETURN_SUFFIX}"
         return pack(directory, archive_path(self._spool_dir, name), limit)
-
-    def delete_directories(self, name: str) -> None:
-        """Delete what the job and its parents have left. This may be too slow for the event loop."""
-        for path in map(Path, self._list_directories(name)):
-            if path.is_dir(follow_symlinks=False):
-                delete_directory(path)
-            else:
-                path.unlink()
 
     def _list_directories(self, name: str) -> list[str]:
         stem = f"{self._find_directory(name) or self._root}/{name}"
@@ -157,11 +157,15 @@ class RunFiles:
                 self.remove_archive(path.name)
 
     def remove(self, name: str) -> None:
+        """Delete all files of an execution. This is too slow for the event loop."""
         directory = self._find_directory(name)
         try:
+            for path in self._list_directories(name):
+                _delete(path)
             Path(self._root, name).unlink(missing_ok=True)
             if directory:
-                _release_directory(directory, name)
+                with self._script_lock:
+                    _release_directory(directory, name)
         except (OSError, RecursionError) as error:
             log.warning("can't delete an execution's files: %s", error)
 
@@ -170,7 +174,6 @@ class RunFiles:
         with suppress(FileNotFoundError):
             for name in {entry.removesuffix(_RETURN_SUFFIX) for entry in os.listdir(self._root)}:
                 if name not in in_use and not name.startswith(self._prefix):
-                    self.delete_directories(name)
                     self.remove(name)
 
     def _find_directory(self, name: str) -> str:
@@ -221,6 +224,16 @@ def _release_directory(directory: str, name: str) -> None:
         return
     for file in own:
         os.unlink(f"{directory}/{file}")
+
+
+def _delete(path: str) -> None:
+    """Delete one of an execution's directories, or what the job has put in its place."""
+    try:
+        os.rmdir(path)  # Most are empty.
+    except NotADirectoryError:
+        os.unlink(path)
+    except OSError:
+        delete_directory(Path(path))
 
 
 def _other_user(account: UnixAccount | None) -> UnixAccount | None:

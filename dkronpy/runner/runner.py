@@ -24,7 +24,7 @@ log = logging.getLogger(__name__)
 
 _FIRST_AGENT_TIMEOUT_SECONDS: Final = 10.0
 _SPOOL_CHECK_INTERVAL_SECONDS: Final = 60.0
-_MAX_RESULT_DELAY_SECONDS: Final = 0.01  # Events wait briefly, so that many are sent in one message.
+_MAX_RESULT_DELAY_SECONDS: Final = 0.01  # On a busy node, events wait briefly, so that many are sent in one message.
 _MAX_EVENT_DELAY_SECONDS: Final = 0.05
 _MAX_UNREAD_BYTES: Final = 32 << 20  # An agent that falls further behind has to reconnect.
 _MAX_WELCOME_OUTPUT_BYTES: Final = 16 << 20  # The agent reads further output from the runner's files.
@@ -42,9 +42,9 @@ class Runner:
         self._agents: set[MessageSocket] = set()
         self._events: list[ExecutionEvent] = []
         self._flush_timer: asyncio.TimerHandle | None = None
-        self._flushed_at = 0.0
-        self._has_result = False
-        """Whether `_events` has an `ExecutionEnded`."""
+        self._results_wait_until = 0.0
+        self._result_count = 0
+        """How many of the `_events` are an `ExecutionEnded`."""
         self._start_tasks: set[asyncio.Task[None]] = set()
         self._slot = takeover.slot
         self._listener: asyncio.Server | None = None
@@ -171,13 +171,14 @@ class Runner:
             self._exit_if_idle()
 
     def _emit(self, event: ExecutionEvent) -> None:
-        """Queue an event for the next batch. A result is sent at once, unless a batch has just been sent."""
+        """Queue an event for the next batch. A result is sent at once, unless several have just been sent."""
         self._events.append(event)
-        if isinstance(event, ExecutionEnded) and not self._has_result:
-            self._has_result = True
-            if self._flush_timer is not None:
-                self._flush_timer.cancel()
-            self._flush_timer = self._loop.call_at(self._flushed_at + _MAX_RESULT_DELAY_SECONDS, self._flush)
+        if isinstance(event, ExecutionEnded):
+            self._result_count += 1
+            if self._result_count == 1:
+                if self._flush_timer is not None:
+                    self._flush_timer.cancel()
+                self._flush_timer = self._loop.call_at(self._results_wait_until, self._flush)
         elif self._flush_timer is None:
             self._flush_timer = self._loop.call_later(_MAX_EVENT_DELAY_SECONDS, self._flush)
 
@@ -185,8 +186,8 @@ class Runner:
         if self._flush_timer is not None:
             self._flush_timer.cancel()
             self._flush_timer = None
-        self._flushed_at = self._loop.time()
-        self._has_result = False
+        self._results_wait_until = self._loop.time() + _MAX_RESULT_DELAY_SECONDS if self._result_count > 1 else 0.0
+        self._result_count = 0
         events = self._events
         self._events = []
         if not events:

@@ -42,8 +42,16 @@ class SpareDirectories:
         while self._spares and self._spares[oldest := next(iter(self._spares))][1] < now:
             shutil.rmtree(self._spares.pop(oldest)[0], ignore_errors=True)
         with suppress(OSError):
-            if job not in self._spares and not os.path.islink(path) and not os.listdir(path):
+            if job not in self._spares and is_empty_directory(path):
                 os.rename(path, spare := f"{self._root}/{os.path.basename(path)}")
                 self._spares[job] = spare, now + _KEPT_SECONDS
                 return True
+        return False
+
+
+def is_empty_directory(path: str) -> bool:
+    """Return whether the path is a directory, not a link to one, and can be seen to have nothing in it."""
+    try:
+        return not (os.path.islink(path) or os.listdir(path))
+    except OSError:
         return False

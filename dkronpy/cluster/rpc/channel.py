@@ -245,7 +245,7 @@ class RpcChannel[In]:
                 self._wake.clear()
                 while self._queue and not self._closed:
                     self.check_key()
-                    several = len(self._queue) > 1
+                    several = len(self._queue) > 2  # One short run sends two: its start and its end.
                     frame = self._take_frame()
                     await self._socket.send_bytes(frame)
                     # After a small frame with several messages, more are likely to follow. Batching them saves both

@@ -34,8 +34,8 @@ async def test_a_script_from_windows_gets_its_input_and_leaves_only_a_result(age
     assert (ended.exit_code, ended.data) == (0, '{"file":"a b.csv"}')
     path, mode = ended.tail.decode().split()
     assert mode == "500"
-    assert not Path(path).parent.exists()
-    assert os.listdir(agent.spool / "files") == []
+    await eventually(lambda: not Path(path).parent.exists())
+    await eventually(lambda: not os.listdir(agent.spool / "files"))
     assert (await agent.run(**config)).tail == ended.tail  # uv keeps an environment for each path
 
 
@@ -57,7 +57,7 @@ async def test_a_missing_interpreter_is_named(agent: Agent, line: str) -> None:
     assert ended.exit_code == 127
     assert "interpreter" in ended.error
     assert "nosuch" in ended.error
-    assert os.listdir(agent.spool / "files") == []
+    await eventually(lambda: not os.listdir(agent.spool / "files"))
 
 
 async def test_a_killed_python_keeps_its_prints(agent: Agent, tmp_path: Path) -> None:
@@ -78,7 +78,7 @@ async def test_files_and_results_outlive_runners(agent: Agent) -> None:
     assert (await agent.run(script="echo beside")).tail == b"beside\n"
     release(agent)
     assert (await agent.end(key)).data == '{"a":"1"}'
-    assert os.listdir(agent.spool / "files") == []
+    await eventually(lambda: not os.listdir(agent.spool / "files"))
     await agent.kill_runner()
     await agent.connect()
     assert (await agent.end(key)).data == '{"a":"1"}'
@@ -97,7 +97,7 @@ async def test_forms_of_results(agent: Agent) -> None:
         ended = await agent.run(f'({command}) >> "$RETURN_DATA_FILE"')
         assert (ended.state, ended.data, bool(ended.error)) == (ExecutionState.SUCCESS, data, bool(problem))
         assert problem in ended.error
-    assert os.listdir(agent.spool / "files") == []
+    await eventually(lambda: not os.listdir(agent.spool / "files"))
 
 
 @pytest.mark.parametrize("su", USERS)
@@ -182,7 +182,14 @@ async def test_overlapping_runs_can_lock_their_script(agent: Agent, su: str) -> 
     directory = (agent.spool / "files" / spool_name(first)).resolve()
     await agent.runner.kill(first)
     await agent.end(first)
-    assert not directory.exists()
+    await eventually(lambda: not directory.exists())
+
+
+async def test_a_script_starts_while_the_files_of_its_last_run_are_deleted(agent: Agent) -> None:
+    for _ in range(30):
+        ended = await agent.run(script='test -f "$0" && echo a=1 > "$RETURN_DATA_FILE"')
+        assert (ended.state, ended.data) == (ExecutionState.SUCCESS, '{"a":"1"}')
+    await eventually(lambda: not os.listdir(agent.spool / "files"))
 
 
 async def test_a_command_keeps_the_options_of_its_interpreter(agent: Agent) -> None:

@@ -39,10 +39,10 @@ async def test_messages_of_one_moment_share_a_frame() -> None:
     assert await sent("ab", "c", "d", gather=0) == [["a", "b"], ["c"], ["d"]]
 
 
-async def test_single_messages_never_wait_for_others() -> None:
-    assert await sent("a", "b", "c", gather=3600) == [["a"], ["b"], ["c"]]
+async def test_the_messages_of_single_runs_never_wait_for_others() -> None:
+    assert await sent("a", "bc", "de", gather=3600) == [["a"], ["b", "c"], ["d", "e"]]
 
 
 async def test_a_busy_channel_lets_messages_gather() -> None:
-    assert await sent("ab", "c", "d", gather=3600) == [["a", "b"]]
+    assert await sent("abc", "d", "e", gather=3600) == [["a", "b", "c"]]
     assert await sent("a" * 20_000, "b", gather=3600) == [["a"] * 20_000, ["b"]]
