@@ -71,17 +71,19 @@ def build_request(config: HttpConfig) -> JobRequest:
 def parse_url(server: str, target: str) -> tuple[URL, str]:
     """Return the URL with its target as written, and its login apart. Raises ValueError."""
     origin, login = _parse_server(server)
-    return URL(origin + target, encoded=True), login
+    path, _, query = target.partition("?")
+    url = URL.build(scheme=origin.scheme, authority=origin.raw_authority, path=path, query_string=query, encoded=True)
+    return url, login
 
 
 @lru_cache(2000)
-def _parse_server(server: str) -> tuple[str, str]:
+def _parse_server(server: str) -> tuple[URL, str]:
     url = URL(server)
     if not (url.user or url.password):
-        return str(url.origin()), ""
+        return url.origin(), ""
     # Basic authentication names no encoding, and older servers expect Latin-1.
     encoding = "latin-1" if max(f"{url.user}{url.password}") <= "\xff" else "utf-8"
-    return str(url.origin()), aiohttp.encode_basic_auth(url.user or "", url.password or "", encoding)
+    return url.origin(), aiohttp.encode_basic_auth(url.user or "", url.password or "", encoding)
 
 
 def _is_json(body: bytes) -> bool:

@@ -3,10 +3,11 @@
 import asyncio
 import logging
 import math
+import os
 import re
 import ssl
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import lru_cache, partial
 from typing import Final
 
@@ -56,6 +57,7 @@ class HttpSender:
     def __init__(self, max_descriptors: int) -> None:
         self._max_descriptors = max_descriptors
         self._session: aiohttp.ClientSession | None = None
+        self._environment: Mapping[str, str] = {}
         self._deadlines = Deadlines()
         self._searcher = PatternSearcher()
 
@@ -99,6 +101,7 @@ class HttpSender:
             await self._session.close()
 
     def _open_session(self) -> aiohttp.ClientSession:
+        self._environment = dict(os.environ)  # Each call looks for a proxy, and `os.environ` is slow to find none.
         self._session = aiohttp.ClientSession(
             connector=WatchingConnector(self._max_descriptors),
             cookie_jar=aiohttp.DummyCookieJar(),  # The jobs of all teams share the session.
@@ -136,10 +139,10 @@ class HttpSender:
                 request.url,
                 headers=request.build_headers(webhook_id, dispatch.chain_env.get(TRACE_VARIABLE, "")),
                 data=request.body or None,
-                skip_auto_headers=None if request.body else ("Content-Type",),
+                skip_auto_headers=None if request.body or request.method == "GET" else ("Content-Type",),
                 ssl=tls,
                 allow_redirects=False,
-                middlewares=(partial(_send_once, config, progress),),
+                middlewares=(partial(_send_once, {} if config.bypass_proxy else self._environment, progress),),
             ) as response:
                 progress.response = response
                 status = response.status
@@ -167,11 +170,10 @@ class HttpSender:
 
 
 async def _send_once(
-    config: HttpConfig, progress: RequestProgress, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+    env: Mapping[str, str], progress: RequestProgress, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
 ) -> aiohttp.ClientResponse:
     """Send a request through its proxy. Only repeat it if it has certainly not arrived, whatever its method."""
-    if not config.bypass_proxy:
-        route_through_proxy(request)
+    route_through_proxy(request, env)
     while True:
         progress.begin(request)
         try:

@@ -23,13 +23,13 @@ PROXY_ERRORS: Final = (InvalidProxyError, aiohttp.ClientProxyConnectionError, ai
 
 async def proxy_middleware(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
     """Route a request through its proxy. aiohttp also calls this for each redirect. Raises InvalidProxyError."""
-    route_through_proxy(request)
+    route_through_proxy(request, os.environ)
     return await send(request)
 
 
-def route_through_proxy(request: aiohttp.ClientRequest) -> None:
+def route_through_proxy(request: aiohttp.ClientRequest, environment: Mapping[str, str]) -> None:
     """Give the request its proxy, if it needs one. Raises InvalidProxyError."""
-    if (proxy := proxy_for(request.url, os.environ)) is not None:
+    if (proxy := proxy_for(request.url, environment)) is not None:
         tunnel_headers: dict[str, str] = {}
         if proxy.user:
             login = aiohttp.encode_basic_auth(proxy.user, proxy.password or "", encoding="utf-8")

@@ -118,7 +118,11 @@ class FireTimeline:
 
     def peek(self) -> Position | None:
         """Return the oldest undecided fire."""
-        return min(filter(None, (self._ordinary.peek(), self._bulk.peek(), self._enqueued.peek())), default=None)
+        oldest = self._ordinary.peek()
+        for position in (self._bulk.peek(), self._enqueued.peek()):
+            if position is not None and (oldest is None or position < oldest):
+                oldest = position
+        return oldest
 
     def is_due(self, now: TimeNs) -> bool:
         head = self.peek()
