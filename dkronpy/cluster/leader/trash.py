@@ -22,7 +22,7 @@ from dkronpy.core.values.units import DAY, DurationNs, TimeNs
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import RecordChange
 from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery, HistoryError
-from dkronpy.storage.history.rules import MAX_INT64
+from dkronpy.storage.history.rules import MAX_INT64, MAX_SPLIT_JOBS
 from dkronpy.storage.store.contract import (
     MAX_BACKGROUND_REQUESTS,
     MAX_COMMIT_BYTES,
@@ -79,7 +79,11 @@ class TrashKeeper:
             edits = dict(zip(records, await self._resources.catalog.jobs.list_edits_of_each([*records]), strict=True))
             await self._complete_audit_events(edits)
             await self._commit(put for name in records for put in self._copy_edits(name, records[name], edits[name]))
-            await run_for_each(records, lambda name: self._move_in(name, records[name]), MAX_BACKGROUND_REQUESTS)
+            await run_for_each(
+                batched(records.items(), MAX_SPLIT_JOBS, strict=False), self._move_in, MAX_BACKGROUND_REQUESTS
+            )
+            moved = {(name, number): record for name in records for number, record in records[name]}
+            await self._resources.catalog.trash.mark_moved(moved)
 
     def _copy_edits(self, name: str, records: _Deletions, edits: Sequence[Edit]) -> Iterator[Put]:
         start = 0
@@ -90,13 +94,16 @@ class TrashKeeper:
                 yield from (Put(self._keys.old_edit(target, edit.since), encode(edit)) for edit in own)
             start = record.since
 
-    async def _move_in(self, name: str, records: _Deletions) -> None:
-        for number, record in records:
-            if record.is_purged:  # Unlike a move, this works on a full disk.
-                await self._history.delete(name, until=record.since)
-            else:
-                await self._move_executions(ExecutionQuery(job=name, until=record.since), trash_name((name, number)))
-            await self._resources.catalog.trash.mark_moved((name, number), record)
+    async def _move_in(self, jobs: Sequence[tuple[str, _Deletions]]) -> None:
+        # Programs cancel one-time jobs by the thousand, before they have run.
+        found = await self._history.query(ExecutionQuery(jobs=frozenset(name for name, _ in jobs)), limit=1)
+        for name, records in jobs:
+            for number, record in records:
+                if record.is_purged:  # Unlike a move, this works on a full disk.
+                    await self._history.delete(name, until=record.since)
+                elif found.executions:
+                    query = ExecutionQuery(job=name, until=record.since)
+                    await self._move_executions(query, trash_name((name, number)))
 
     async def _complete_audit_events(self, edits: Mapping[str, Sequence[Edit]]) -> None:
         """Write the old and new values into the events about these jobs, which so far only name an edit."""

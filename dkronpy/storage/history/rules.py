@@ -26,7 +26,7 @@ _NOT_FAILED_STATES = tuple(state for state in RAN_STATES if state not in FAILED_
 
 MIN_INT64 = -(1 << 63)
 MAX_INT64 = (1 << 63) - 1
-_MAX_SPLIT_JOBS = 30
+MAX_SPLIT_JOBS = 30
 """A query for up to this many jobs is split into one query per job."""
 
 
@@ -45,7 +45,7 @@ def run_id_bounds(query: ExecutionQuery) -> tuple[int, int]:
 def split_by_job(query: ExecutionQuery) -> list[ExecutionQuery]:
     """Split a query for a few jobs into one query per job, and return any other query unchanged. Each job's own index
     finds its executions faster than a scan of all jobs' executions."""
-    if query.jobs is None or query.job is not None or not 0 < len(query.jobs) <= _MAX_SPLIT_JOBS:
+    if query.jobs is None or query.job is not None or not 0 < len(query.jobs) <= MAX_SPLIT_JOBS:
         return [query]
     return [msgspec.structs.replace(query, job=job, jobs=None) for job in sorted(query.jobs)]
 

@@ -1,13 +1,15 @@
 """Finds and purges deleted jobs in the trash. `cluster/leader/trash.py` moves and deletes their runs and edits."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.deleted_job import DeletedJob, TrashId
+from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writing import Writer
+from dkronpy.storage.catalog.writing import Writer, guard_unchanged
+from dkronpy.storage.store.contract import MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, Put, split_into_commits
 
 
 def find_unfinished_undeletion(mirror: Mirror, name: str) -> TrashId | None:
@@ -31,13 +33,19 @@ class TrashWriter(Writer):
         """Like `purge`, if the job's time in the trash is over."""
         await self._update(self._keys.trash, id, _purged_if(lambda old: old.expires <= self._now()))
 
-    async def mark_moved(self, id: TrashId, moved: DeletedJob) -> None:
-        """Note that the runs and edits have moved, unless the record is about a later deletion by now."""
-
-        def make(old: DeletedJob | None) -> DeletedJob | None:
-            return replace(old, is_moved=True) if old is not None and old.since == moved.since else old
-
-        await self._update(self._keys.trash, id, make)
+    async def mark_moved(self, moved: Mapping[TrashId, DeletedJob]) -> None:
+        """Note that the runs and edits of these jobs have moved, unless a record is about a later deletion by now."""
+        while unmarked := {
+            self._keys.trash(*id): stored
+            for id, record in moved.items()
+            if (stored := self._mirror.trash.get(id))
+            and stored.value.since == record.since
+            and not stored.value.is_moved
+        }:
+            puts = (Put(key, encode(replace(stored.value, is_moved=True))) for key, stored in unmarked.items())
+            # Each record also has a guard.
+            for part in split_into_commits(puts, MAX_COMMIT_PARTS // 2, MAX_COMMIT_BYTES // 2):
+                await self._commit([guard_unchanged(put.key, unmarked[put.key]) for put in part], part)
 
 
 def _purged_if(condition: Callable[[DeletedJob], bool]) -> Callable[[DeletedJob | None], DeletedJob | None]:

@@ -5,12 +5,13 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.api.jobs import trash as trash_routes
+from dkronpy.cluster.leader.maintenance import AuditArchiver
 from dkronpy.cluster.leader.trash import TrashKeeper
 from dkronpy.core.model.deleted_job import TRASH_RETENTION_NS
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.storage.catalog.keys import encode
-from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.storage.history.contract import AuditQuery, ExecutionQuery
 from dkronpy.storage.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.jobs.test_rename import answer, rename
@@ -130,6 +131,29 @@ async def test_two_jobs_of_one_name_are_kept_apart(api, leader):
     await leader.adopt("a")
     await leader.settle()
     assert (await outputs(api), await actions(api)) == (["second"], ["created", "deleted", "created"])
+
+
+async def test_many_jobs_move_together_whether_they_have_run_or_not(node, api, leader):
+    names = [*(f"job{number}" for number in range(70)), "a"]
+    for name in names:
+        if name != "a":
+            await create(api, name)
+        await answer(api.delete(f"/v1/jobs/{name}"))
+    await leader.keeper.keep(dict.fromkeys(names, node.now + SECOND))
+    assert [record.value.is_moved for record in node.mirror.trash.values()] == [True] * len(names)
+    assert await node.history.count(ExecutionQuery(job="a")) == 0
+    assert await leftovers(node) == ({"trash", "oldedits"}, 1)
+
+
+async def test_the_values_of_a_deleted_job_reach_events_that_were_archived(node, api, leader):
+    archiver = AuditArchiver(node.store, node.mirror, node.history.audit_log, None)
+    await archiver.archive_once(0)
+    await answer(api.delete("/v1/jobs/a"))
+    await leader.adopt("a")
+    await node.write(Put(node.keys.state("other"), encode(JobState())))  # The mirror catches up.
+    await archiver.archive_once(0)
+    archived = await node.history.audit_log.list_newest(AuditQuery(), 10)
+    assert [bool(event.changes) for _, event in archived] == [True] * 3
 
 
 async def test_a_job_that_is_deleted_again_before_its_runs_are_back_loses_none(node, api, leader):
