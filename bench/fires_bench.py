@@ -37,7 +37,7 @@ def seconds_of(text: str) -> float:
 
 def lateness(running: Agent, count: int) -> list[float]:
     """Return how late the newest runs started, in seconds, in ascending order."""
-    page = running.call("GET", f"/v1/executions?limit={count}")
+    page = running.call("GET", f"/v1/executions?limit={min(count, 1000)}")
     return sorted(seconds_of(e["started_at"]) - seconds_of(e["fire_time"]) for e in page if e["started_at"])
 
 
@@ -99,7 +99,7 @@ def main() -> None:
         create(running, 0, given.jobs)
         time.sleep(2)
         fires, recorded = measure(running, given.jobs, given.seconds)
-        late = lateness(running, min(given.jobs * 5, 1000))
+        late = lateness(running, given.jobs * 5)
         print(f"{given.jobs} jobs each second: {fires:.0f} fires/s, {recorded:.0f} recorded/s, {shown(late)}")
         jobs = given.jobs
         while given.sweep:
