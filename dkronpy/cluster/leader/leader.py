@@ -51,6 +51,8 @@ EDIT_BATCH_DELAY_SECONDS = 0.05
 BATCH_INTERVAL_PER_RUN_SECONDS = 0.002
 MAX_BATCH_INTERVAL_SECONDS = 0.04
 """The longest pause after a batch that leaves no work undone. It pays, because a commit costs as much as five runs."""
+SEND_SECONDS = 0.001
+"""The shortest pause after a batch that starts runs. Planning the next one blocks the tasks that send them."""
 MAX_SESSION_WAIT_SECONDS = 0.2
 """How long a new leader waits for sessions with all nodes before it decides anything."""
 CHECK_INTERVAL_SECONDS = 1.0
@@ -237,6 +239,8 @@ class Leader:
                 wait = self._until_next_fire(EDIT_BATCH_DELAY_SECONDS)
             elif not batch.decided:  # Otherwise fires wait too, because one-time jobs may be due every millisecond.
                 wait = self._until_next_fire(wait)
+            if batch.dispatches:
+                wait = max(wait, SEND_SECONDS)
             if wait > 0:
                 await asyncio.sleep(wait)
 

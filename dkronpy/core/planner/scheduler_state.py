@@ -276,7 +276,7 @@ class SchedulerState(JobDefinitions):
 
     def check_chain_again(self, job: Job | None) -> None:
         """Check the runs that wait for the job's chain, or for its approval, because the job or its run has changed."""
-        if job is not None and job.chain:
+        if job is not None and job.chain and (self.queue.by_job or self.queue.unapproved):
             for name in self.chains.steps_of(job):
                 self.queue.check_again(name)
 

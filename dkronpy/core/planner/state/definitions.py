@@ -62,6 +62,7 @@ class JobDefinitions:
         self.states = StateTable.of(states)
         self.dependents: dict[str, set[str]] = {}
         """Dependent jobs by parent, according to their `current` definitions."""
+        self._urgent_dependents: set[str] = set()
         self.chains = ChainIndex()
         """The steps of chains, also by their `current` definitions."""
         self.timeline = FireTimeline()
@@ -101,7 +102,7 @@ class JobDefinitions:
 
     def is_urgent(self, job: Job) -> bool:
         """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
-        if job.name not in self.dependents:  # This saves time for most jobs.
+        if not self._urgent_dependents or job.name not in self.dependents:  # This saves a search for most jobs.
             return job.notify.level is Urgency.URGENT
         return is_urgent(job, self._unfinished_job, self.dependents)
 
@@ -226,6 +227,7 @@ class JobDefinitions:
     def _update_dependents(self, old: Job | None, new: Job | None) -> None:
         self.chains.note_edit(old, new)
         if old is not None:
+            self._urgent_dependents.discard(old.name)
             for parent in old.parents:
                 self.dependents[parent].discard(old.name)
                 if not self.dependents[parent]:
@@ -233,6 +235,8 @@ class JobDefinitions:
         if new is not None:
             for parent in new.parents:
                 self.dependents.setdefault(parent, set()).add(new.name)
+                if new.notify.level is Urgency.URGENT:
+                    self._urgent_dependents.add(new.name)
 
     def add_edit(self, name: str, edit: Edit) -> None:
         """Add an edit, unless it is known. The edits of a job arrive in order."""
