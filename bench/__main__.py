@@ -26,6 +26,7 @@ ARGUMENTS = {
     "store": "--seconds 1",
     "history": "--seconds 2",
     "reading": "",
+    "rollout": "",
 }
 
 
