@@ -100,7 +100,7 @@ def batch_to_operations(batch: Batch, keys: Keys) -> list[Operation]:
         if record is None:
             operations.append(Delete(keys.run(job, run_id)))
         else:
-            operations.append(put := Put(keys.run(job, run_id), encode(record)))
+            operations.append(put := Put(keys.run(job, run_id), batch.encoded_runs[job, run_id]))
             runs[put.value] = record
     states: dict[bytes | str, JobState] = {}
     encoded_states = batch.encoded_states()

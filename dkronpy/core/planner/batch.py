@@ -163,6 +163,7 @@ class Batch:
     max_run_bytes: float = math.inf
     """The results and dispatches of runs with larger records have to wait for another batch."""
     runs: dict[tuple[str, int], RunRecord | None] = field(default_factory=dict)
+    encoded_runs: dict[tuple[str, int], bytes] = field(default_factory=dict)
     states: dict[str, JobState | None] = field(default_factory=dict)
     triggers: dict[tuple[str, int], TriggerRecord | None] = field(default_factory=dict)
     handled_requests: set[tuple[str, Any]] = field(default_factory=set)
@@ -256,7 +257,11 @@ class Batch:
     def finalize(self) -> None:
         """Make the records of the runs, after all decisions."""
         for key, run in self._runs.items():
-            self.runs[key] = None if run is None else run.record
+            if run is None:
+                self.runs[key] = None
+            else:
+                self.runs[key] = record = run.record
+                self.encoded_runs[key] = run.encode(record)
 
     def encoded_states(self) -> Mapping[str, bytes]:
         """Return the JSON of the states that were put, by job."""

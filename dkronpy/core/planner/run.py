@@ -3,6 +3,7 @@
 The store keeps a run as one record, so this module also tracks the record's size."""
 
 from collections.abc import Callable, Iterable
+from itertools import compress, count
 from typing import Final
 
 import msgspec
@@ -12,6 +13,7 @@ from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import RunRecord
 from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionKey, ExecutionState, NodeResult, Reason
 from dkronpy.core.options.checks import CheckStatus, worst_status
+from dkronpy.core.planner.stored_executions import StoredExecutions
 from dkronpy.core.values.units import TimeNs
 
 MAX_EXECUTIONS_PER_RUN: Final = 700
@@ -29,8 +31,8 @@ class Run:
     """The executions of one run. `run_id` identifies the run within its job."""
 
     __slots__ = (
-        "_size", "archived", "concurrency_group", "dependents", "env", "executions", "external", "first", "job",
-        "on_change", "origin", "reports_sent", "run_id",
+        "_brief", "_detailed", "_shared_size", "archived", "concurrency_group", "dependents", "env", "executions",
+        "external", "first", "job", "on_change", "origin", "reports_sent", "run_id",
     )  # fmt: skip
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
@@ -41,7 +43,9 @@ class Run:
         self.run_id = first.run_id
         self.env = first.env
         self.origin = first.origin
-        self._size = len(_encode((first.env, first.origin))) + sum(map(_size, self.executions.values()))
+        self._shared_size = len(_encode((first.env, first.origin)))
+        self._detailed = StoredExecutions(self.executions.items())
+        self._brief: StoredExecutions | None = None
         self.dependents = dependents
         """The dependent jobs that have yet to be triggered."""
         self.concurrency_group = first.concurrency_group
@@ -58,25 +62,32 @@ class Run:
     def record(self) -> RunRecord:
         """The run as the store keeps it. A very large record omits the details of results. They are only lost if the
         leader changes before the history has them."""
-        executions = tuple(self.executions.values())
-        if self.size > MAX_DETAILED_RECORD_BYTES:
-            executions = tuple(each.without_details if each.state.is_final else each for each in executions)
-        if self.env or self.origin is not None:
-            executions = tuple(replace(execution, env={}, origin=None) for execution in executions)
+        executions = tuple(self._stored().executions.values())
         if not self.reports_sent:
             return RunRecord(executions, self.env, self.origin, self.dependents)
-        sent = tuple(index for index, key in enumerate(self.executions) if key in self.reports_sent)
+        sent = tuple(compress(count(), map(self.reports_sent.__contains__, self.executions)))
         return RunRecord(executions, self.env, self.origin, self.dependents, sent)
+
+    def encode(self, record: RunRecord) -> bytes:
+        """Return the JSON of the current `record`."""
+        return _encode(replace(record, executions=tuple(self._stored().encoded.values())))
+
+    def _stored(self) -> StoredExecutions:
+        if self.size <= MAX_DETAILED_RECORD_BYTES:
+            return self._detailed
+        if self._brief is None:
+            self._brief = StoredExecutions(self.executions.items(), is_brief=True)
+        return self._brief
 
     @property
     def size(self) -> int:
         """The size of the record in bytes."""
-        return self._size + _DEPENDENT_NAME_BYTES * len(self.dependents)
+        return self._shared_size + self._detailed.size + _DEPENDENT_NAME_BYTES * len(self.dependents)
 
     @property
     def is_full(self) -> bool:
         """Whether the record has no room for another execution."""
-        if len(self.executions) < MAX_EXECUTIONS_PER_RUN and self._size <= MAX_DETAILED_RECORD_BYTES:
+        if len(self.executions) < MAX_EXECUTIONS_PER_RUN and self.size <= MAX_DETAILED_RECORD_BYTES:
             return False
         return len(self.executions) >= max_executions_for(self.first, [key.node for key in self.executions])
 
@@ -154,9 +165,9 @@ class Run:
     def put(self, execution: Execution) -> None:
         key = execution.key
         old = self.executions.get(key)
-        if old is not None:
-            self._size -= _size(old)
-        self._size += _size(execution)
+        self._detailed.put(key, execution)
+        if self._brief is not None:
+            self._brief.put(key, execution)
         self.executions[key] = execution
         self.first = next(iter(self.executions.values()))
         self.archived.discard(key)
@@ -173,7 +184,9 @@ class Run:
 
     def remove(self, key: ExecutionKey) -> None:
         old = self.executions.pop(key)
-        self._size -= _size(old)
+        self._detailed.remove(key)
+        if self._brief is not None:
+            self._brief.remove(key)
         self.first = next(iter(self.executions.values()), self.first)
         self.archived.discard(key)
         self.reports_sent -= {key}
@@ -243,11 +256,6 @@ def max_executions_for(run: Execution, nodes: Iterable[str]) -> int:
         output_size=1 << 30,
     )
     shared = len(_encode((run.env, run.origin)))
-    return min(max(_MAX_RECORD_BYTES - shared, 0) // _size(largest), MAX_EXECUTIONS_PER_RUN)
-
-
-def _size(execution: Execution) -> int:
-    """Return the bytes of an execution in a run's record."""
-    if execution.env or execution.origin is not None:
-        execution = replace(execution, env={}, origin=None)
-    return len(_encode(execution))
+    return min(
+        max(_MAX_RECORD_BYTES - shared, 0) // StoredExecutions([(largest.key, largest)]).size, MAX_EXECUTIONS_PER_RUN
+    )

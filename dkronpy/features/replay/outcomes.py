@@ -209,7 +209,8 @@ class OutcomeCheck:
         waiting = sorted({run.job for run in runs if run.is_waiting} - {scenario.job.name})
         others = [self._recording.jobs[name].definition_at(scenario.now + 1) for name in waiting]
         limits = {name: groups.get(name, ConcurrencyGroup()).max for name in scenario.job.concurrency_groups}
-        return changed(scenario, runs=runs, others=others, limits=limits)
+        per_node = [name for name, group in groups.items() if group.per_node]
+        return changed(scenario, runs=runs, others=others, limits=limits, per_node_groups=per_node)
 
     def _with_more_slots(self, scenario: ReplayScenario) -> ReplayScenario | None:
         """Return the scenario with room in those groups whose size at the time is unknown; None if there are none."""

@@ -44,6 +44,7 @@ class ReplayScenario:
     limits: Mapping[str, int] = field(default_factory=dict[str, int])
     pause: Pause | None = None
     exclusions: Exclusions = field(default_factory=Exclusions)
+    per_node_groups: Sequence[str] = ()
 
     def decide(self, recorded: Execution) -> Execution | None:
         """Decide a recorded fire or trigger again. Return the first execution; None if the job has no such fire."""
@@ -100,7 +101,9 @@ class ReplayScenario:
             for job in (self.job, *self.others)
         }
         start = self.now if fire is None else fire
-        snapshot = SchedulerSnapshot(jobs, {}, self.runs, {}, {}, {}, Cursor(start), self.pause, self.limits)
+        snapshot = SchedulerSnapshot(
+            jobs, {}, self.runs, {}, {}, {}, Cursor(start), self.pause, self.limits, self.per_node_groups
+        )
         scheduler = SchedulerState(snapshot, epoch=1, rng=_SEEDED_RANDOM, now=start)
         for name in jobs:
             if fire is None or name != self.job.name:

@@ -72,7 +72,7 @@ def read_recording_from_api(
         client.index()["agent"]["version"],
         jobs,
         _read_calendars(client),
-        {group["name"]: ConcurrencyGroup(group["max"], since=_parse_time(group["updated_at"])) for group in groups},
+        {group["name"]: _parse_group(group) for group in groups},
         recording.collect_pauses(_read_audit_events(client, ObjectKind.SCHEDULING), current_pause),
         0 if standby is None else recording.scheduling_since(_parse_time(standby["since"]), standby=standby["standby"]),
         max((each.decided for each in newest), default=0),
@@ -236,6 +236,10 @@ def _read_audit_events(client: Client, kind: ObjectKind) -> Iterable[AuditEvent]
     for event in _if_available(lambda: list(client.activity({"kind": kind}))) or ():
         if event["allowed"]:
             yield AuditEvent(_parse_time(event["at"]), event["by"], event["action"], kind, event["name"])
+
+
+def _parse_group(group: Mapping[str, Any]) -> ConcurrencyGroup:
+    return ConcurrencyGroup(group["max"], since=_parse_time(group["updated_at"]), per_node=group.get("per_node", False))
 
 
 def _parse_time(text: str | None) -> TimeNs:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from itertools import zip_longest
 from typing import Any, Final
 
 import msgspec
@@ -335,19 +336,19 @@ class MirrorTables:
     ) -> list[RecordChange]:
         """Replace the executions of one run. Return a change for each execution that differs."""
         executions = self.executions.setdefault(job, {})
-        old: dict[ExecutionKey, Execution] = {}
-        for execution in () if before is None else before.value.executions:
-            key = execution.key
-            old[key] = executions.pop(key).value
+        old, new = _differing_executions(
+            None if before is None else before.value, None if after is None else after.value
+        )
+        gone = dict.fromkeys(execution.key for execution in old)
         changes: list[RecordChange] = []
-        if after is not None:
-            for execution in after.value.unpack():
-                key = execution.key
+        for execution in new:
+            key = execution.key
+            gone.pop(key, None)
+            was = executions.get(key)
+            if after is not None and (was is None or was.value != execution):
                 executions[key] = Versioned(execution, after.revision)
-                if (was := old.pop(key, None)) != execution:
-                    changes.append(RecordChange("runs", job, run_id, was, execution))
-        if old:
-            changes += [RecordChange("runs", job, run_id, was, None) for was in old.values()]
+                changes.append(RecordChange("runs", job, run_id, was and was.value, execution))
+        changes += [RecordChange("runs", job, run_id, executions.pop(key).value, None) for key in gone]
         if not executions:
             del self.executions[job]
         return changes
@@ -394,3 +395,14 @@ def _replace_nested[Id, Record](by_job: dict[str, dict[Id, Record]], job: str, i
     _replace(by_job.setdefault(job, {}), id, new)
     if not by_job[job]:
         del by_job[job]
+
+
+def _differing_executions(
+    old: RunRecord | None, new: RunRecord | None
+) -> tuple[Sequence[Execution], Sequence[Execution]]:
+    """Return the executions of two versions of a run, without those that stay. A result changes one of hundreds."""
+    if old is None or new is None or len(old.executions) == 1 or (old.env, old.origin) != (new.env, new.origin):
+        return () if old is None else old.executions, () if new is None else new.unpack()
+    pairs = [(was, now) for was, now in zip_longest(old.executions, new.executions) if was is not now and was != now]
+    changed = tuple(now for _, now in pairs if now is not None)
+    return [was for was, _ in pairs if was is not None], RunRecord(changed, new.env, new.origin).unpack()

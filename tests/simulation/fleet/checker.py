@@ -18,6 +18,7 @@ class Fleet(Absences):
 
     def __init__(self, seed=1, *, nodes=6, faults=False):
         super().__init__(seed, nodes=nodes, faults=faults)
+        self.now += 777  # A trigger takes the time as its id, which must not be that of a fire.
         self.rollouts = {}
         self.groups = {}
         self.failing = set()

@@ -137,6 +137,8 @@ class CandidateNodes:
     ) -> None:
         self._members = members
         self._drained = frozenset(drained)
+        self._sessions = [*reachable]
+        """Each plan compares these, which is much faster with a list than with a set."""
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
         self._limited = [member for member in members if member.limits is not None or member.is_outdated]
@@ -146,7 +148,7 @@ class CandidateNodes:
 
     def is_current(self, members: Sequence[Member], drained: Collection[str], reachable: Collection[str]) -> bool:
         """Return whether the nodes have not changed."""
-        return self._members == members and self._drained == set(drained) and self._reachable == set(reachable)
+        return self._members == members and self._drained == set(drained) and self._sessions == [*reachable]
 
     def changed_since(self, before: CandidateNodes) -> set[str]:
         """Return the nodes that are new, have changed, or were drained or put back into service."""

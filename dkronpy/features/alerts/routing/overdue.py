@@ -58,7 +58,9 @@ def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[Execution
     paused = scheduler.is_paused
     for run in _unfinished_runs(scheduler, name):
         for execution in run.executions.values():
-            job = None if execution.state.is_final or execution.key in ended else scheduler.job_of(execution)
+            if execution.state.is_final or execution.reason == Reason.ROLLOUT:  # It is not late before its turn.
+                continue
+            job = None if execution.key in ended else scheduler.job_of(execution)
             if (
                 job is None
                 or is_shadow_job(scheduler, job.name)
@@ -132,8 +134,6 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
     if execution.is_for_past:
         return None  # like the backfill or the rerun that it follows, it waits for its turn
-    if execution.reason == Reason.ROLLOUT:
-        return None
     has_had_turn = execution.limits is not None and execution.waited_for and not execution.awaits_slot
     late = now - (execution.not_before if has_had_turn else execution.due)
     may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED_EXTRA_GRACE_NS

@@ -181,7 +181,7 @@ class TimelineRoutes(ContextResource, tag="schedules"):
             is_spent=lambda job: is_spent(self._mirror, job),
             exclusions=self._context.exclusions,
             candidates=candidates_of(self._services),
-            group_slots={name: stored.value.max for name, stored in self._mirror.concurrency_groups.items()},
+            groups={name: stored.value for name, stored in self._mirror.concurrency_groups.items()},
             now=self._now(),
         )
 

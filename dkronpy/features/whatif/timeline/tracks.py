@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.records import ConcurrencyGroup
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.placement.targeting import CandidateNodes
 from dkronpy.core.planner.results.counters import usual_duration
@@ -109,8 +110,8 @@ class TimelineBuilder:
     is_spent: Callable[[Job], bool]
     exclusions: Exclusions
     candidates: CandidateNodes
-    group_slots: Mapping[str, int]
-    """The number of slots of each defined concurrency group."""
+    groups: Mapping[str, ConcurrencyGroup]
+    """The concurrency groups that are defined."""
     now: TimeNs
 
     def expected_duration(self, name: str) -> DurationNs:
@@ -123,12 +124,17 @@ class TimelineBuilder:
         if kind is TrackKind.JOB:
             return (job.name,), True
         if kind is TrackKind.GROUP:
-            return job.concurrency_groups, len(job.concurrency_groups) == 1
+            # Runs of a group that counts for each node only compete on a node's track.
+            names = [name for name in job.concurrency_groups if not self._group(name).per_node]
+            return names, len(names) == 1
         try:
             nodes = self.candidates.for_job(job)
         except ValueError:
             return (), False  # this version can't read the job's tags
         return () if job.is_external else nodes.alive, nodes.limit >= len(nodes.alive)
+
+    def _group(self, name: str) -> ConcurrencyGroup:
+        return self.groups.get(name, ConcurrencyGroup())
 
     def build_tracks(self, kind: TrackKind, jobs: Iterable[Job]) -> IncrementalWork[dict[str, Track]]:
         """Return the tracks on which these jobs may run, by name."""
@@ -137,7 +143,7 @@ class TimelineBuilder:
             names, is_certain = self.track_names(kind, job)
             for name in names:
                 if name not in tracks:
-                    tracks[name] = Track(kind, name, self.group_slots.get(name, 1) if kind is TrackKind.GROUP else 1)
+                    tracks[name] = Track(kind, name, self._group(name).max if kind is TrackKind.GROUP else 1)
                 tracks[name].jobs[job.name] = is_certain
             yield
         return tracks
