@@ -38,7 +38,7 @@ _LISTING = Listing(
     Column("RUNNING", lambda group: _format_jobs(group["running"], group.get("running_count", 0))),
     Column("WAITING", lambda group: _format_jobs(group["waiting"], group.get("waiting_count", 0))),
     Column("DESCRIPTION", lambda group: group["description"] if group["defined"] else "(not defined)"),
-    keys="name max per_node defined running waiting description",
+    keys="name max defined running waiting description",
 )
 
 

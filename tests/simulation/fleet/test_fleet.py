@@ -10,7 +10,7 @@ from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.rollout import Rollout
 from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.values.units import MINUTE, SECOND
-from tests.conftest import seeds
+from tests.conftest import FULL
 from tests.simulation.fleet.checker import Fleet
 
 STOPPED = Reason.ROLLOUT_STOPPED
@@ -261,9 +261,11 @@ def play(seed):
     return world
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
 def test_the_limits_hold_under_failovers_lost_nodes_pauses_and_edits():
     seen = Counter()
-    for seed in seeds(8, full=500):
+    for seed in range(500 if FULL else 8):
         world = play(seed)
         seen.update(reason for each in world.history.values() for reason in (each.reason, each.waited_for))
         assert world.leaders > 5

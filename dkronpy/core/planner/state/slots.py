@@ -16,7 +16,7 @@ type Line = tuple[str, str]
 
 
 @dataclass(slots=True)
-class RunProgress:
+class RunSlots:
     """The executions of a run in flight whose nodes take turns."""
 
     waiting: dict[ExecutionKey, None] = field(default_factory=dict)
@@ -31,13 +31,13 @@ class SlotTable:
     def __init__(self, limits: Mapping[str, int]) -> None:
         self._limits = limits
         self._used = Counter[Line]()
-        self.runs: dict[tuple[str, int], RunProgress] = {}
+        self.runs: dict[tuple[str, int], RunSlots] = {}
         self.waiting: dict[Line, dict[ExecutionKey, None]] = {}
         self.runs_to_check: dict[tuple[str, int], None] = {}
         self.lines_to_check: dict[Line, None] = {}
 
     def add_run(self, run: Run) -> None:
-        self.runs[run.job, run.run_id] = RunProgress()
+        self.runs[run.job, run.run_id] = RunSlots()
         run.on_change = self._note_change
         for execution in run.executions.values():
             self._note_change(run, None, execution)
@@ -76,7 +76,7 @@ class SlotTable:
             self._count(progress, run, new)
         self.check_run((run.job, run.run_id))
 
-    def _count(self, progress: RunProgress, run: Run, execution: Execution) -> None:
+    def _count(self, progress: RunSlots, run: Run, execution: Execution) -> None:
         key = execution.key
         if execution.awaits_slot:
             progress.waiting[key] = None
@@ -95,7 +95,7 @@ class SlotTable:
             elif execution.holds_node_slots:
                 self._used[line] += 1
 
-    def _forget(self, progress: RunProgress, execution: Execution) -> None:
+    def _forget(self, progress: RunSlots, execution: Execution) -> None:
         key = execution.key
         progress.waiting.pop(key, None)
         progress.active.discard(key)
