@@ -26,6 +26,7 @@ _MODULES_BY_SECTION: Final[dict[str, dict[str, str]]] = {
     "runs": {
         "execution": "runs.executions",
         "run": "runs.executions",
+        "exec": "runs.fleet",
         "trigger": "runs.triggers",
         "backfill": "runs.backfills",
         "link": "runs.links",

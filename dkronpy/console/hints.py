@@ -37,6 +37,7 @@ _ADVICE: Final = {
 COMMANDS_BY_PAGE: Final = {
     "guides/schedule": "schedule|calendar|job next",
     "guides/retries-and-overlap": "group",
+    "guides/fleet": "exec",
     "guides/chains": "job graph",
     "guides/triggers": "trigger|link|job run|job trigger",
     "guides/backfill": "backfill|job backfill|job rerun",

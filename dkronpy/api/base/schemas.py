@@ -317,6 +317,8 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     """For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why."""
     answer: RunAnswerSchema | UnsetType = UNSET
     """Only if its run has waited for approval, and was approved or rejected."""
+    retry_of: str | UnsetType = UNSET
+    """For a retry on another node: the node of the previous attempt."""
 
 
 ExecutionRecord = Annotated[ExecutionSchema, msgspec.Meta(title="ExecutionRecord")]
@@ -380,6 +382,7 @@ def describe_execution(execution: Execution, output: StoredOutput | None, with_o
         would_run_on=obstacle.nodes if obstacle is not None and execution.reason == Reason.SHADOW else UNSET,
         earlier_run_id=str(earlier) if earlier else "",
         answer=RunAnswerSchema(given.by, time_or_null(given.at), given.comment) if given and given.at else UNSET,
+        retry_of=execution.retry_of or UNSET,
     )
 
 

@@ -26,7 +26,7 @@ from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import catchup_window, readable_schedule
 from dkronpy.core.schedule.wording import TimeFormatter, format_span
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
-from dkronpy.util.plain_text import join_with_and
+from dkronpy.util.plain_text import describe_node_choice, join_with_and
 
 _MAX_NAMED_NODES: Final = 5
 _MIN_EXPLAINED_DELAY_NS: Final = 5 * SECOND
@@ -55,6 +55,12 @@ _STATE_WORDS: Final = {
     ExecutionState.QUEUED: "waits to be tried again",
     ExecutionState.MISSED: "could not start",
     ExecutionState.SKIPPED: "could not start",
+}
+_SLOT_WORDS: Final[dict[str, str]] = {
+    Reason.ROLLOUT: "waits for its turn in the rollout",
+    Reason.GROUP_FULL: "waits for a place in its concurrency group",
+    Reason.ROLLOUT_STOPPED: "was skipped",
+    Reason.CANCELLED: "was cancelled",
 }
 
 
@@ -115,7 +121,8 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
     details = _explain_delay(first)
     if any(execution.replaced and execution.success for execution in last):
         details = f"{details} When its result arrived, it had already been counted as lost.".strip()
-    if retry_times := [execution.not_before for execution in last if execution.state is ExecutionState.QUEUED]:
+    waiting = (execution for execution in last if execution.state is ExecutionState.QUEUED)
+    if retry_times := [execution.not_before for execution in waiting if not execution.awaits_slot]:
         details = f"{details} The next attempt is due on {show(min(retry_times))}.".strip()
     return VerdictText(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", details)
 
@@ -153,6 +160,8 @@ def _describe_trigger(execution: Execution, show: TimeFormatter) -> str:
     words = _TRIGGER_WORDS[execution.trigger].format(by=user_name(origin.by if origin is not None else ""))
     if execution.trigger is Trigger.BACKFILL:
         words += f" on {show(execution.run_id)}"
+    if only := origin and origin.only:
+        words += f" for {describe_node_choice(only.nodes, only.tags)}"
     return f"{words}, and " if words else ""
 
 
@@ -169,7 +178,8 @@ def _describe_results(executions: Sequence[Execution]) -> str:
             more += f" by {user_name(execution.ended_by)}"
         elif execution.state.is_final and (reason := explain_failure(execution)) and not execution.success:
             more += f" ({reason})"
-        nodes.setdefault((_STATE_WORDS[execution.state], more), []).append(execution.node)
+        words = _SLOT_WORDS.get(execution.reason) or _STATE_WORDS[execution.state]
+        nodes.setdefault((words, more), []).append(execution.node)
     return ", and ".join(f"{result} on {_list_nodes(found)}{more}" for (result, more), found in nodes.items())
 
 

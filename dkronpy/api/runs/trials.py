@@ -15,12 +15,14 @@ from dkronpy.api.base.schemas import Int64, RunId
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
 from dkronpy.api.jobs.audit_log import audited_values
 from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.node_filters import read_node_filter
 from dkronpy.api.jobs.placement import candidates_of, refusal_warnings
 from dkronpy.api.jobs.validation import find_warnings, name_in, validate_job
 from dkronpy.api.runs.trial_inputs import TrialInputs, find_missing_inputs
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import IdempotentRequest
+from dkronpy.core.model.runs.execution import NodeFilter
 from dkronpy.core.model.trigger_requests import parse_trigger, to_trigger
 from dkronpy.storage.catalog.writing import check_startable
 
@@ -29,7 +31,12 @@ _INPUTS_OF: Final = {
     **NULLABLE_STRING,
     "description": "The `run_id` of a run of the job. The trial gets its scheduled time and its parents' results.",
 }
-_BODY: Final = {"allOf": [schema_ref("JobDefinition"), object_of(values=_VALUES, inputs_of=_INPUTS_OF)]}
+_NODES: Final = {
+    "oneOf": [{"type": "string", "enum": ["all"]}, {"type": "array", "minItems": 1, "items": {"type": "string"}}],
+    "description": "`all` that the job's tags pick, or the names of some of them. Default: one of them.",
+}
+_OWN_FIELDS: Final = {"values": _VALUES, "inputs_of": _INPUTS_OF, "nodes": _NODES}
+_BODY: Final = {"allOf": [schema_ref("JobDefinition"), object_of(**_OWN_FIELDS)]}
 _TrialBody = Annotated[JsonObject, InBody(_BODY, required=True)]
 
 
@@ -49,7 +56,7 @@ class TrialRoutes(ContextResource, tag="jobs"):
 
     @route("POST /v1/trials", Permission.EDIT, status=201, errors=[409, 503], replay=_replay)
     async def try_job(self, request: Request, data: _TrialBody) -> JsonResponse[TrialSchema]:
-        """Run a job once on one of its nodes, without saving it. Your roles must allow you to save it.
+        """Run a job once on one or more of its nodes, without saving it. Your roles must allow you to save it.
 
         The job needs no schedule. The run has no retries, starts no dependents, notifies nobody, and is not counted. It
         is skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is
@@ -57,18 +64,31 @@ class TrialRoutes(ContextResource, tag="jobs"):
         visibility = self._visibility_of(request)
         stored = visibility.get_job(name_in(data) or "")
         old = None if stored is None else stored.value
-        check_fields(request, Job, data, (*JOB_RESPONSE_FIELDS, "values", "inputs_of"), old)
+        check_fields(request, Job, data, (*JOB_RESPONSE_FIELDS, *_OWN_FIELDS), old)
         scope = self._context.scope(request)
         document = {**data, "schedule": data.get("schedule") or "@manually"}
         job = validate_job(document, Dialect.OWN, self._context.known_names(request), now=self._now(), old=old)
         raise_refusals(scope.refusals(self._mirror.definitions.get(job.name), job))
-        spec = with_days(parse_trigger({"type": "trial", "parameters": data.get("values")}), job, self._now())
+        nodes = data.get("nodes")
+        spec = parse_trigger(
+            {"type": "trial", "parameters": data.get("values"), "nodes": None if nodes == "all" else nodes}
+        )
         usable = self._context.usable_secrets(request)
-        trigger = to_trigger(spec, job.parameters, now=self._now(), by=author_of(request), usable_secrets=usable)
+        trigger = to_trigger(
+            with_days(spec, job, self._now()),
+            job.parameters,
+            now=self._now(),
+            by=author_of(request),
+            usable_secrets=usable,
+        )
         self._check_can_run(job)
+        trigger = trigger.narrowed(NodeFilter() if nodes == "all" else read_node_filter(self._services, job, spec))
         trigger = await TrialInputs(self._context).add_to(trigger, job, data.get("inputs_of"), visibility)
         name, run_id = await self._catalog.trials.start(job, trigger, audited_values(job))
         warnings = [*find_warnings(job), *find_missing_inputs(job, trigger, visibility)]
+        if nodes == "all":
+            refusing = candidates_of(self._services).for_job(job).refusing
+            warnings += [("nodes", f"{node} is left out: its {reason}") for node, reason in refusing]
         trial = TrialSchema(name, run_id, str(run_id), [FieldErrorSchema(*each) for each in warnings])
         return respond(request, trial, status=201)
 

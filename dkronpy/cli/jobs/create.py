@@ -221,12 +221,17 @@ def _build_definition(arguments: Namespace, options: dict[str, str], env: dict[s
         "disabled": arguments.disabled,
         "shadow": arguments.shadow,
     }
-    job: dict[str, Any] = {}
-    for path, value in (
+    return nest_fields(
         *((path.split("."), value) for path, value in given.items()),
         *((("executor_config", name), value) for name, value in options.items()),
         *((path.split("."), value) for path, value in arguments.set),
-    ):
+    )
+
+
+def nest_fields(*fields: tuple[Sequence[str], object]) -> dict[str, Any]:
+    """Return the job that has each value at its path. Later values win, and None is left out."""
+    job: dict[str, Any] = {}
+    for path, value in fields:
         if value is not None:
             *parent_keys, field = path
             target = job

@@ -146,6 +146,9 @@ def _describe_run_policies(job: Job) -> Iterator[Detail]:
     wait = f"after {retry['initial']}, growing × {retry['factor']:g} up to {retry['maximum']}"
     overlap = job["concurrency"] or "allow"
     yield Detail("Overlap", {"allow": "allowed", "forbid": "forbidden"}.get(overlap, overlap))
+    if rollout := job.get("rollout"):
+        stop = f"stops after {rollout['stop_after']} failed" if rollout.get("stop_after") else "goes on after failures"
+        yield Detail("Rollout", f"{rollout['at_once']} at a time, {stop}")
     yield Detail("Groups", ", ".join(job.get("concurrency_groups", ())))
     yield Detail("Priority", str(job.get("priority") or ""))
     yield Detail("Queue", f"up to {job['queue_limit']} waiting runs" if "queue_limit" in job else "")

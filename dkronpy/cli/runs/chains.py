@@ -12,6 +12,7 @@ from dkronpy.cli.runs.logs import (
     filter_started,
     poll,
 )
+from dkronpy.cli.runs.progress import ProgressPrinter
 from dkronpy.client import NotFound, Refused
 from dkronpy.console.context import CommandContext, ExitCode
 from dkronpy.console.output import Column, Detail, Listing, state_style
@@ -71,6 +72,7 @@ def describe_run(chain: Chain | None, label: str) -> Iterator[Detail]:
 
 def _poll_to_end(context: CommandContext, job: str, group: int, *, follow: bool) -> Chain:
     printers = defaultdict[str, InterleavedPrinter](lambda: InterleavedPrinter(context))
+    progress: dict[str, ProgressPrinter] = {}
     unreadable = set[str]()
     printed_waits = set[str]()
 
@@ -88,6 +90,10 @@ def _poll_to_end(context: CommandContext, job: str, group: int, *, follow: bool)
         for step in _steps_from(chain, job):
             if follow and step["job_name"] not in unreadable:
                 print_output(step["job_name"], step)
+            if follow and step["runs"]:
+                progress.setdefault(step["job_name"], ProgressPrinter(context, step["job_name"])).show(
+                    step["runs"][0]["executions"]
+                )
         for wait in sorted({*_describe_waits(chain)} - printed_waits):
             context.warn(wait)
             printed_waits.add(wait)
@@ -117,7 +123,7 @@ def _summarize(step: ChainStep) -> dict[str, Any]:
     failures = [execution for execution in run.get("executions", ()) if not execution["success"]]
     cause = step["detail"]
     if failures and step["state"] not in ("success", "blocked", "not_needed"):
-        last = failures[-1]
+        last = next((each for each in reversed(failures) if each["state"] != "skipped"), failures[-1])
         ending = f"exit code {last['exit_code']}" if last["state"] == "failed" else last["state"].replace("_", " ")
         cause = describe_cause(last) or f"{ending} on {last['node_name']}"
     of_run = {key: run.get(key) for key in ("run_id", "started_at", "finished_at")}

@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
+from dkronpy.cli.runs.progress import ProgressPrinter
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.client.transport import Waiting
 from dkronpy.console.chain_names import or_chain
@@ -24,6 +25,7 @@ ACTIVE_STATES: Final = ("queued", "dispatched", "running")
 """The states of executions that have not ended."""
 ENDED_STATES: Final = ("success", "failed", "timed_out", "killed", "lost")
 """States of executions that have run and ended."""
+_UNSTARTED_STATES: Final = ("queued", "skipped", "missed")
 _OUTPUT_POLL_SECONDS: Final = 0.5
 _MAX_POLL_SECONDS: Final = 2.0
 _PREFIX_COLOURS: Final = ("cyan", "green", "yellow", "blue", "magenta", "bright_red", "bright_green", "bright_blue")
@@ -105,7 +107,7 @@ def follow_run(context: CommandContext, job: str, group: int) -> Iterator[RunRes
         for run in poll(lambda: _fetch_sorted_run(context.client, job, group)):
             yield run
             if _has_several_nodes(run["executions"]):
-                yield from _follow_lines(context, job, group)
+                yield from follow_lines(context, job, group)
                 return
             new = [execution for execution in filter_started(run["executions"]) if execution["id"] not in shown]
             if new or run["state"] == "ended":
@@ -121,12 +123,15 @@ def follow_run(context: CommandContext, job: str, group: int) -> Iterator[RunRes
         shown.add(new[0]["id"])
 
 
-def _follow_lines(context: CommandContext, job: str, group: int) -> Iterator[RunResult]:
-    printer = InterleavedPrinter(context)
+def follow_lines(context: CommandContext, job: str, group: int, label: str = "") -> Iterator[RunResult]:
+    """Like `follow_run`, with the node before each line. With a `label`, the job's name is not shown."""
+    printer = InterleavedPrinter(context, with_job=not label)
+    progress = ProgressPrinter(context, label or job)
 
     def fetch() -> RunResult:
         run = _fetch_sorted_run(context.client, job, group)
         printer.show(filter_started(run["executions"]))
+        progress.show(run["executions"])
         return run
 
     for run in poll(fetch, _OUTPUT_POLL_SECONDS):
@@ -164,7 +169,7 @@ def _fetch_sorted_run(client: Client, job: str, group: int) -> RunResult:
 
 
 def filter_started(run: Iterable[Execution]) -> list[Execution]:
-    return [execution for execution in run if execution["attempt"] and execution["state"] != "queued"]
+    return [execution for execution in run if execution["attempt"] and execution["state"] not in _UNSTARTED_STATES]
 
 
 def _may_change_node(execution: Execution) -> bool:
@@ -188,8 +193,9 @@ class _OutputCursor:
 class InterleavedPrinter:
     """Prints the lines of several executions as they are written, with job and node before each."""
 
-    def __init__(self, context: CommandContext) -> None:
+    def __init__(self, context: CommandContext, *, with_job: bool = True) -> None:
         self._context = context
+        self._with_job = with_job
         self._cursors: dict[tuple[str, str], _OutputCursor] = {}
         self._ended: set[tuple[str, str]] = set()
 
@@ -223,7 +229,8 @@ class InterleavedPrinter:
 
     def _write(self, cursor: _OutputCursor, data: bytes) -> None:
         *lines, cursor.rest = (cursor.rest + data).split(b"\n")
-        source = f"{cursor.execution['job_name']} {cursor.execution['node_name']}"
+        node = cursor.execution["node_name"]
+        source = f"{cursor.execution['job_name']} {node}" if self._with_job else node
         colour = _PREFIX_COLOURS[zlib.crc32(source.encode()) % len(_PREFIX_COLOURS)]
         for line in lines:
             prefix = self._context.output.apply_style(f"{source} | ", colour)

@@ -3,6 +3,7 @@ schedule. The resulting run is identified by its `group` number."""
 
 import os
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING
 from dkronpy.cli.runs.chains import await_chain
 from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
+from dkronpy.cli.runs.progress import list_last_attempts
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
@@ -17,9 +19,10 @@ from dkronpy.console.files import refuse_unread_files
 from dkronpy.console.output import Column, Listing, format_node_filter, format_pairs
 from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable, parse_count, parse_time
 from dkronpy.console.terminal import format_relative, format_time
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
-    from dkronpy.client import Execution, Job
+    from dkronpy.client import Execution, Job, RunResult
 
 
 # ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
@@ -27,25 +30,34 @@ if TYPE_CHECKING:
 
 def follow_to_end(context: CommandContext, job: str, group: int) -> int:
     """Print a run's output live and then its result, and return the exit code. Ctrl-C leaves the run going."""
-    executions: list[Execution] = []
-    success = False
+    run = None
     printed_reasons = {""}  # an empty reason is never printed
     try:
         for run in follow_run(context, job, group):
-            executions = run["executions"]
-            success = run["success"]
-            reasons = {describe_cause(execution) for execution in executions if execution["state"] == "queued"}
-            for reason in reasons - printed_reasons:
+            waiting = (each for each in run["executions"] if each["state"] == "queued" and each["reason"] != "rollout")
+            for reason in {*map(describe_cause, waiting)} - printed_reasons:
                 context.warn(f"{job} waits: {reason}")
                 printed_reasons.add(reason)
     except KeyboardInterrupt:
-        _print_interrupt_advice(context, job, group, executions)
+        _print_interrupt_advice(context, job, group, run["executions"] if run else ())
         raise
-    last_attempts = [execution for execution in executions if execution["attempt"] == executions[-1]["attempt"]]
+    assert run is not None, "a run is followed until it has ended"
+    return report_result(context, job, run)
+
+
+def report_result(context: CommandContext, label: str, run: RunResult) -> int:
+    """Say on which nodes a run that has ended did not succeed, and return the exit code."""
+    last_attempts = list_last_attempts(run["executions"])
+    nodes = defaultdict[tuple[str, str], list[str]](list)
     for execution in last_attempts:
         if execution["state"] != "success":
-            context.warn(_describe_failure(execution))
-    return ExitCode.OK if success else _choose_exit_code(last_attempts)
+            code = execution["exit_code"]
+            why = describe_cause(execution) or ("" if code is None else f"exit code {code}")
+            nodes[execution["state"].replace("_", " "), why].append(execution["node_name"])
+    for (state, why), names in nodes.items():
+        where = f" on {join_names(names)}" if any(names) else ""
+        context.warn(f"{label} {state}{where}{': ' if why else ''}{why}")
+    return ExitCode.OK if run["success"] else _choose_exit_code(last_attempts)
 
 
 def _choose_exit_code(last_attempts: Iterable[Execution]) -> int:
@@ -58,19 +70,10 @@ def _print_interrupt_advice(context: CommandContext, job: str, group: int, run: 
     """Say that a run continues after Ctrl-C, or is still to come."""
     if running := [execution["id"] for execution in run if execution["state"] in ACTIVE_STATES]:
         context.note(f"\ndkron: {job} keeps running\n  Follow it again: dkron job logs {job} --follow")
-        for id in running:
-            context.note(f"  End it: dkron execution kill {job} {id}")
+        kill = f"execution kill {job} {running[0]}" if len(running) == 1 else f"job kill {job}"
+        context.note(f"  End it: dkron {kill}")
     else:
         context.note(f"\ndkron: {job} will still run\n  Cancel it: dkron trigger cancel {job} {group}")
-
-
-def _describe_failure(execution: Execution) -> str:
-    """Return how an execution without success ended: `backup failed on n1: exit code 3`."""
-    where = f" on {execution['node_name']}" if execution["node_name"] else ""
-    code = execution["exit_code"]
-    why = describe_cause(execution) or ("" if code is None else f"exit code {code}")
-    state = execution["state"].replace("_", " ")
-    return f"{execution['job_name']} {state}{where}{': ' if why else ''}{why}"
 
 
 # ---- `dkron job run`, `dkron job trigger` and `dkron trigger …`: trigger runs, and list and cancel pending triggers.

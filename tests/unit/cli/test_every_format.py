@@ -23,6 +23,7 @@ OTHERS = {
     "dkron agent": "a node",
     "dkron mcp": "speaks a protocol: its own tests",
     "dkron service install": "changes the machine: its own tests",
+    "dkron exec": "prints the command's output: tests/cluster/jobs/test_fleet.py",
     "dkron job try": "prints the job's output: the guide to scripts runs it",
     "dkron service uninstall": "changes the machine: its own tests",
     "dkron exporter": "a node",

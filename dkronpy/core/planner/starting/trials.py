@@ -7,7 +7,7 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle, required_nodes
+from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle, find_absent_nodes, find_nodes, required_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 from dkronpy.core.planner.starting.concurrency import find_blocker
@@ -30,20 +30,21 @@ def plan_trials(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
             _start(scheduler, batch, job, name, run_id, now)
         for execution in scheduler.runs.executions_in_flight(name):
             scheduler.purges.due[name] = max(now, run_id)  # The result is kept for a while from the run's end on.
-            if now - run_id > MAX_TRIAL_DURATION_NS:
+            if not execution.awaits_slot and now - (execution.not_before or run_id) > MAX_TRIAL_DURATION_NS:
                 scheduler.kills.request(execution.key, "the time limit of trials")
 
 
 def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id: int, now: TimeNs) -> None:
-    """Start the trial on one node, or record why it can't start now. It never waits."""
+    """Start the trial, or record why it can't start now. Only its nodes can wait."""
     record = scheduler.triggers.pop(name, run_id)
     batch.triggers[name, run_id] = None
     env = with_defaults(job.parameters, record.env)
     template = Execution(name, run_id, trigger=record.kind, fire=record.at, decided=now, env=env, origin=record.origin)
-    matches = dataclasses.replace(scheduler.nodes.candidates.for_job(job), limit=1)
-    nodes = matches.pick(scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now))
-    if required := required_nodes(scheduler, job, template):
-        nodes = [node for node in required if node in matches.in_session][:1]
+    nodes, no_node = (find_nodes if record.only else _find_one_node)(scheduler, job, template)
+    absent: list[str] = []
+    if record.only and (no_node is None or no_node.absent_nodes):
+        absent = find_absent_nodes(scheduler, job, template, nodes)
+        no_node = None if absent else no_node  # After a failover, the nodes need a moment to connect.
     if scheduler.hold.active or scheduler.is_from_trial_restore(record.at):
         blocker = Blocker(Reason.PAUSED)
     elif any(each and scheduler.chains.find_approval(each, template) for each in (job, scheduler.current(job.name))):
@@ -52,13 +53,19 @@ def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id:
         blocker = Blocker(Reason.CANCELLED, "no leader could start it in time")
     elif missing := describe_missing_data(template, job, scheduler.env):
         blocker = Blocker(Reason.MISSING_DATA, missing)
-    elif not nodes:
-        blocker = Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing))
     else:
-        blocker = find_blocker(scheduler, job, new=False, run=template)
+        blocker = no_node or find_blocker(scheduler, job, new=False, run=template)
     if blocker is None:
-        launch_run(scheduler, batch, job, template, nodes)
+        launch_run(scheduler, batch, job, template, nodes, absent)
         return
     result = blocker.apply_to(template, ExecutionState.SKIPPED, finished=now)
     add_run(scheduler, batch, [result])
     batch.results.append((result, None))
+
+
+def _find_one_node(scheduler: SchedulerState, job: Job, trial: Execution) -> tuple[list[str], Blocker | None]:
+    matches = dataclasses.replace(scheduler.nodes.candidates.for_job(job), limit=1)
+    nodes = matches.pick(scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now))
+    if required := required_nodes(scheduler, job, trial):
+        nodes = [node for node in required if node in matches.in_session][:1]
+    return nodes, None if nodes else Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing))

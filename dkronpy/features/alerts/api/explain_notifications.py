@@ -65,7 +65,9 @@ class JobFailure:
     def failed_attempts(self) -> list[Execution]:
         """The last attempts that have ended without success."""
         attempts = Run(self.run).last_attempts() if self.run else ()
-        return [one for one in attempts if one.state.is_final and not one.success]
+        return [
+            one for one in attempts if one.state.is_final and not (one.success or one.reason == Reason.ROLLOUT_STOPPED)
+        ]
 
     def is_part_of(self, outage: Outage) -> bool:
         if not self.run:

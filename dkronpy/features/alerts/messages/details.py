@@ -149,6 +149,8 @@ def _execution_rows(job: SubjectFacts, execution: Execution, format_time: TimeFo
     elif len(job.run) > 1:
         nodes = [failed.node for failed in job.failed_executions]
         yield "Failed on" if execution.state.is_final else "Runs on", join_names(nodes)
+        if skipped := [each.node for each in job.run if each.reason == Reason.ROLLOUT_STOPPED]:
+            yield "Rollout stopped before", join_names(skipped)
     by = f" by {user_name(execution.origin.by)}" if execution.origin is not None and execution.origin.by else ""
     late = execution.delay or 0
     delay = f", started {format_span(late)} late" if late >= SECOND else ""

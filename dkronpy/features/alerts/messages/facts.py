@@ -10,9 +10,11 @@ import msgspec
 from dkronpy.core.model.faults import HealthCheck, HealthChecks
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.outage import NotificationReason, Outage, OutageKind
-from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+
+_ROLLOUT_REASONS = (Reason.ROLLOUT, Reason.ROLLOUT_STOPPED)
 
 
 class LastSuccess(msgspec.Struct, frozen=True):
@@ -83,8 +85,9 @@ class SubjectFacts(msgspec.Struct, frozen=True):
 
     @property
     def failed_executions(self) -> tuple[Execution, ...]:
-        """The executions that did not succeed. Lost and missed executions come last."""
-        failures = (execution for execution in self.run if not execution.success)
+        """The executions that did not succeed. Lost and missed executions come last. A rollout's nodes that have not
+        had their turn are left out."""
+        failures = (each for each in self.run if not (each.success or each.reason in _ROLLOUT_REASONS))
         return tuple(
             sorted(failures, key=lambda execution: execution.state in (ExecutionState.LOST, ExecutionState.MISSED))
         )

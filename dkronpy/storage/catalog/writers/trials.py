@@ -11,6 +11,7 @@ from dkronpy.core.values.differences import FieldValues
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.writing import Writer
 from dkronpy.storage.store.contract import Guard, Put
+from dkronpy.util.plain_text import describe_node_choice
 
 
 class TrialWriter(Writer):
@@ -18,9 +19,10 @@ class TrialWriter(Writer):
         """Request a trial, and return its name and group. The audit log keeps the `audited` values of the job."""
         run_id = trigger.at
         state = JobState(purge=run_id, kept=True, trial=encode(job).decode())
+        action = "tried" if trigger.only is None else f"ran on {describe_node_choice(trigger.only.nodes, job.tags)}"
         while True:
             name = trial_name(job.name, secrets.token_hex(4))
-            detail = f"tried without saving, as {name}"
+            detail = f"{action} without saving, as {name}"
             operations = [
                 Put(self._keys.state(name), encode(state)),
                 Put(self._keys.trigger(name, run_id), encode(trigger)),

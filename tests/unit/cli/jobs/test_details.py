@@ -59,6 +59,7 @@ OTHER_VALUES = {
     "hash_id": "other",
     "every_node": False,
     "same_node": True,
+    "rollout": {"at_once": "25%", "stop_after": 1},
     "chain": "etl",
     "first_step": True,
     "on": "always",

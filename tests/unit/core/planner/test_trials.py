@@ -10,7 +10,8 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
 from dkronpy.core.model.records import Cursor, TriggerRecord
-from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
+from dkronpy.core.model.rollout import Rollout
+from dkronpy.core.model.runs.execution import ExecutionState, NodeFilter, Reason, Trigger
 from dkronpy.core.model.runs.trial import trial_name
 from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.plan import plan
@@ -93,3 +94,24 @@ def test_a_job_that_may_not_overlap_waits_for_its_trial(kind: Trigger) -> None:
 def test_two_trials_of_such_a_job_do_not_overlap() -> None:
     batch = step_after(leader(NAME, trial_name("a", "2"), job=ALONE), 0)
     assert (len(batch.dispatches), [result.reason for result, _ in batch.results]) == (1, [Reason.OVERLAP])
+
+
+def test_a_trial_on_all_nodes_takes_turns_and_each_has_its_own_hour() -> None:
+    scheduler = leader(NAME, job=msgspec.structs.replace(ALONE, rollout=Rollout()))
+    scheduler.inbox.triggers[0] = (NAME, NOW, TriggerRecord(NOW).narrowed(NodeFilter()))
+    (first,) = step_after(scheduler, 0).dispatches
+    scheduler.inbox.ended.append(ExecutionEnded(first.dispatch.key, ExecutionState.SUCCESS, NOW, NOW + 50 * MINUTE))
+    (second,) = step_after(scheduler, 50 * MINUTE).dispatches
+    assert (first.dispatch.node, second.dispatch.node) == ("x", "y")
+    assert not step_after(scheduler, 100 * MINUTE).kills
+    assert [kill.key for kill in step_after(scheduler, 2 * HOUR).kills] == [second.dispatch.key]
+
+
+def test_a_trial_on_named_nodes_waits_until_they_have_connected() -> None:
+    scheduler = leader(NAME, job=ALONE)
+    scheduler.nodes.spools = {}
+    scheduler.inbox.triggers[0] = (NAME, NOW, TriggerRecord(NOW).narrowed(NodeFilter(("y",))))
+    assert not step_after(scheduler, 0).results
+    scheduler.nodes.spools = {"y": "spool"}
+    scheduler.inbox.inventories.append(("y", Inventory("spool", ())))
+    assert [(sent.dispatch.node, sent.spool) for sent in step_after(scheduler, 1).dispatches] == [("y", "spool")]

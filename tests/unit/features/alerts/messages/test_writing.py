@@ -184,6 +184,16 @@ async def test_a_run_that_failed_on_one_node_and_was_lost_on_another() -> None:
     assert "no space left" in said
 
 
+async def test_the_nodes_that_a_rollout_has_skipped_have_not_failed() -> None:
+    world = World()
+    world.job("x")
+    await world.ran("x", node="db1", output=b"no space left")
+    await world.ran("x", node="db2", state=ExecutionState.SKIPPED, reason=Reason.ROLLOUT_STOPPED, started=None)
+    said = await world.text(failed("x"))
+    assert said.startswith("x failed on db1: no space left")
+    assert "Rollout stopped before: db2" in said
+
+
 async def test_fires_that_are_skipped_while_a_run_hangs() -> None:
     world = World()
     world.job("x")
