@@ -14,6 +14,7 @@ from dkronpy.cli.jobs.secret_files import SecretFiles
 from dkronpy.client import Conflict, NotFound
 from dkronpy.console.context import CommandContext, CommandError, UsageError
 from dkronpy.console.files import refuse_repeats, refuse_unread_files
+from dkronpy.console.job_fields import nest_fields
 from dkronpy.console.parser import CommandParser, add_escalation_options, add_flag, add_pairs, add_repeatable
 from dkronpy.console.scripts import find_local_file, read_script
 from dkronpy.console.terminal import format_relative
@@ -226,21 +227,6 @@ def _build_definition(arguments: Namespace, options: dict[str, str], env: dict[s
         *((("executor_config", name), value) for name, value in options.items()),
         *((path.split("."), value) for path, value in arguments.set),
     )
-
-
-def nest_fields(*fields: tuple[Sequence[str], object]) -> dict[str, Any]:
-    """Return the job that has each value at its path. Later values win, and None is left out."""
-    job: dict[str, Any] = {}
-    for path, value in fields:
-        if value is not None:
-            *parent_keys, field = path
-            target = job
-            for part in parent_keys:
-                if not isinstance(target.get(part), dict):
-                    target[part] = {}
-                target = target[part]
-            target[field] = value
-    return job
 
 
 def _find_option(field: str) -> str:

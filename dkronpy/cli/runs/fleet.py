@@ -5,11 +5,11 @@ from argparse import Namespace
 from contextlib import suppress
 from typing import Any, Final
 
-from dkronpy.cli.jobs.create import nest_fields
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_lines, poll
 from dkronpy.cli.runs.triggers import read_tags, report_result
 from dkronpy.client import Conflict
 from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.console.job_fields import nest_fields
 from dkronpy.console.parser import CommandParser, add_count, add_pairs, add_repeatable
 
 _WAIT_FOR_ABSENT_NODE: Final = "20s"
