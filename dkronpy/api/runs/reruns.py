@@ -22,7 +22,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
-from dkronpy.core.model.runs.execution import ExecutionState, NodeResult, Reason, TriggerOrigin
+from dkronpy.core.model.runs.execution import NODE_FILTER_FENCE, ExecutionState, NodeResult, Reason, TriggerOrigin
 from dkronpy.core.model.trigger_requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.planner.chains.graph import find_reachable, find_side_parents, find_steps
 from dkronpy.core.planner.run import Run
@@ -105,6 +105,8 @@ class RerunRoutes(ContextResource, tag="jobs"):
             ended = job_time_formatter(job, self._now())(run.ended_at)
             how = "succeeded" if named.succeeded else "was made up for"
             raise RerunError("nodes", f"this run {how} on {ended}: to repeat it anyway, choose all nodes")
+        if spec.nodes in (None, "failed") and run.origin is not None and run.origin.rerun_nodes == NODE_FILTER_FENCE:
+            raise RerunError("nodes", "this run was for some nodes, and an older leader has lost which: choose them")
         names = spec.nodes if isinstance(spec.nodes, tuple) else ()
         choice = NodeChoice()
         if names or not (spec.nodes == "all" or run.succeeded):

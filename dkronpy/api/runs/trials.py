@@ -16,7 +16,7 @@ from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
 from dkronpy.api.jobs.audit_log import audited_values
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.node_filters import read_node_filter
-from dkronpy.api.jobs.placement import candidates_of, refusal_warnings
+from dkronpy.api.jobs.placement import Placements, candidates_of, refusal_warnings
 from dkronpy.api.jobs.validation import find_warnings, name_in, validate_job
 from dkronpy.api.runs.trial_inputs import TrialInputs, find_missing_inputs
 from dkronpy.core.model.auth.roles import Permission
@@ -24,6 +24,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.model.runs.execution import NodeFilter
 from dkronpy.core.model.trigger_requests import parse_trigger, to_trigger
+from dkronpy.core.planner.missing_nodes import executor_obstacle
 from dkronpy.storage.catalog.writing import check_startable
 
 _VALUES: Final = {"type": "object", "nullable": True, "description": "Values of the job's parameters."}
@@ -81,20 +82,21 @@ class TrialRoutes(ContextResource, tag="jobs"):
             by=author_of(request),
             usable_secrets=usable,
         )
-        self._check_can_run(job)
+        self._check_can_run(request, job)
         trigger = trigger.narrowed(NodeFilter() if nodes == "all" else read_node_filter(self._services, job, spec))
         trigger = await TrialInputs(self._context).add_to(trigger, job, data.get("inputs_of"), visibility)
         name, run_id = await self._catalog.trials.start(job, trigger, audited_values(job))
         warnings = [*find_warnings(job), *find_missing_inputs(job, trigger, visibility)]
-        if nodes == "all":
-            refusing = candidates_of(self._services).for_job(job).refusing
-            warnings += [("nodes", f"{node} is left out: its {reason}") for node, reason in refusing]
+        refusing = candidates_of(self._services).for_job(job).refusing if nodes == "all" else ()
+        if refusing and (obstacle := executor_obstacle(job, refusing)):
+            warnings.append(("nodes", f"some nodes are left out: {obstacle.refusals}"))
         trial = TrialSchema(name, run_id, str(run_id), [FieldErrorSchema(*each) for each in warnings])
         return respond(request, trial, status=201)
 
-    def _check_can_run(self, job: Job) -> None:
+    def _check_can_run(self, request: Request, job: Job) -> None:
         check_startable(job)
         if not candidates_of(self._services).for_job(job).alive:
             refusals = [message for _, message in refusal_warnings(self._services)(job)]
-            missing = "no node in service has the job's tags and can run it: change the tags, or start such a node"
+            reason = Placements(self._services, self._context.scope(request).members).describe(job).reason
+            missing = f"no node in service can run it, because {reason}: change the tags, or start such a node"
             raise HttpError(409, refusals[0] if refusals else missing)

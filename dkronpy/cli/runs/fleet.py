@@ -44,6 +44,9 @@ def add_commands(commands: CommandParser) -> None:
 def run_command(context: CommandContext, arguments: Namespace) -> int:
     if not (arguments.tag or arguments.node):
         raise UsageError("choose the nodes with --tag or --node; `dkron node list` shows them")
+    program = arguments.words[0]
+    if " " in program and not program.startswith(("/", ".")):
+        raise UsageError(f"no shell reads the command: write -- sh -c {shlex.quote(program)}")
     trial = context.client.try_job(_build_job(arguments), nodes=arguments.node or "all")
     name, run_id = trial["job_name"], int(trial["run_id"])
     try:

@@ -148,7 +148,7 @@ SLOW_OUTAGE_KINDS: Final = (OutageKind.LATE, OutageKind.LONG)
 
 
 def shorten_nodes(nodes: Sequence[str]) -> tuple[str, ...]:
-    """Return the nodes as `Outage.where` keeps them."""
+    """Return the nodes as an `Outage` keeps them."""
     return (*nodes[:_MAX_NAMED_NODES], "") if len(nodes) > _MAX_NAMED_NODES else tuple(nodes)
 
 
@@ -199,6 +199,9 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The `due` of an earlier outage whose end was never reported. Its recipients get no second message."""
     mended_for: TimeNs = 0
     """If a rerun, or a step after one, has ended the outage: the scheduled time of that run."""
+    undone: tuple[str, ...] = ()
+    """Like `where`, further nodes that have yet to succeed: a rollout has skipped them, or the newest run has left them
+    out."""
 
     @property
     def concerns_job(self) -> bool:

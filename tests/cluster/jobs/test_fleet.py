@@ -57,8 +57,10 @@ def test_a_command_gets_its_arguments_and_leaves_no_job(server: ClusterNode) -> 
     said = execute(server, "--tag=role=web", "--", "sh", "-c", "echo $DKRON_NODE; exit ${DKRON_NODE#?}", code=2)
     assert {"a1 | a1", "a2 | a2", "s1 | s1", "dkron: exec: 3 failed (a1, a2, s1)"} <= {*said.splitlines()}
     assert not [job for job in server.call("GET", "/v1/jobs") if "exec" in job["name"]]
-    assert "ran on nodes with role=web" in json.dumps(server.call("GET", "/v1/activity"))
+    assert "on nodes with role=web" in json.dumps(server.call("GET", "/v1/activity"))
     assert "--tag or --node" in execute(server, "--", "true", code=2)
+    assert "sh -c 'df | tail'" in execute(server, "--node=a1", "--", "df | tail", code=2)
+    assert "the nearest is role=web" in execute(server, "--tag=role=wbe", "--", "true", code=1)
     assert "a9 is no known node" in execute(server, "--node=a9", "--", "true", code=1)
 
 

@@ -3,11 +3,13 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome
 from dkronpy.core.model.job import Concurrency, Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.rollout import Rollout
 from dkronpy.core.model.runs.execution import NODE_FILTER_FENCE, ExecutionState, NodeFilter
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
@@ -40,8 +42,11 @@ class Fleet(Watched):
         step.dispatches[:] = [each for each in step.dispatches if each.spool]  # The others are for absent nodes.
         self.dispatches += [each.dispatch for each in step.dispatches]
         super()._carry_out(step)
-        for name in self.failing:
-            self.nodes[name].killed.update(self.nodes[name].running)
+
+    def _report(self, ended):
+        if ended.key.node in self.failing:
+            ended = self.nodes[ended.key.node].ended[ended.key] = replace(ended, state=ExecutionState.FAILED)
+        super()._report(ended)
 
     def narrow(self, name, *nodes, exempt=(), **tags):
         return self.trigger(name, only=NodeFilter(nodes, tags, exempt), nodes=NODE_FILTER_FENCE)
@@ -115,12 +120,40 @@ def test_an_outage_lasts_until_each_of_its_nodes_works():
         fleet.narrow("patch", node)
         finish(fleet)
         state = fleet.store.states["patch"]
-        assert (state.status, state.outage.ended, " ".join(state.outage.where)) == (JobStatus.FAILED, 0, broken)
+        assert (state.status, state.outage.ended, " ".join((*state.outage.where, *state.outage.undone))) == (
+            JobStatus.FAILED,
+            0,
+            broken,
+        )
     fleet.narrow("patch", "n2")
     finish(fleet)
     state = fleet.store.states["patch"]
     assert state.status is JobStatus.SUCCESS
     assert not (state.outage and state.outage.is_broken())
+
+
+def test_a_missed_run_does_not_hide_the_nodes_that_failed_before():
+    fleet = Fleet(job())
+    fleet.failing = {"n1"}
+    fleet.trigger("patch")
+    finish(fleet)
+    for drained in ({"n2"}, set()):
+        fleet.drained = drained
+        fleet.narrow("patch", "n2")
+        finish(fleet)
+    assert fleet.store.states["patch"].outage.is_broken()
+
+
+def test_the_nodes_that_a_rollout_has_skipped_keep_the_outage_open():
+    fleet = Fleet(job(rollout=Rollout(stop_after=1)))
+    fleet.failing = {"n3"}
+    fleet.trigger("patch")
+    finish(fleet)
+    fleet.failing.clear()
+    for node, status in (("n3", JobStatus.PARTIALLY_FAILED), ("n4", JobStatus.SUCCESS)):
+        fleet.narrow("patch", node)
+        finish(fleet)
+        assert fleet.store.states["patch"].status is status
 
 
 def test_an_ephemeral_job_outlasts_a_success_on_some_nodes():

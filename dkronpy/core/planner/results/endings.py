@@ -208,7 +208,7 @@ def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None,
     # A rerun that mends only some of the failed nodes is neither a recovery nor another failure.
     if (success and not still_broken) or not all(execution.success for execution in run.last_attempts()):
         state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
-    if still_broken:
+    if still_broken or (newest and not success):
         state = with_broken_nodes(state, run, still_broken)
     if success and job.ephemeral and not is_partial and not _is_fire_of_predecessor(scheduler, job, run.first):
         state = replace(state, spent=True)
@@ -304,7 +304,11 @@ def _state_after_miss(scheduler: SchedulerState, job: Job, result: Execution) ->
     newest = _is_newest(state, result)
     if newest:
         state = _with_status(state, job, result, JobStatus.FAILED, run_id)
-    return scheduler.observer.on_missed(state, job, result, newest=newest)
+    after = scheduler.observer.on_missed(state, job, result, newest=newest)
+    if result.only is None:
+        return after
+    run = Run([result])
+    return with_broken_nodes(after, run, find_still_broken(state, run))
 
 
 def replace_execution(scheduler: SchedulerState, batch: Batch, execution: Execution) -> None:

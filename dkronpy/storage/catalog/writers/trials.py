@@ -19,7 +19,7 @@ class TrialWriter(Writer):
         """Request a trial, and return its name and group. The audit log keeps the `audited` values of the job."""
         run_id = trigger.at
         state = JobState(purge=run_id, kept=True, trial=encode(job).decode())
-        action = "tried" if trigger.only is None else f"ran on {describe_node_choice(trigger.only.nodes, job.tags)}"
+        action = "tried" if trigger.only is None else f"on {describe_node_choice(trigger.only.nodes, job.tags)},"
         while True:
             name = trial_name(job.name, secrets.token_hex(4))
             detail = f"{action} without saving, as {name}"

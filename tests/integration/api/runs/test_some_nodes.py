@@ -71,3 +71,11 @@ async def test_a_later_step_for_other_machines_runs_as_usual_unless_its_tags_con
     )
     await api.post("/v1/jobs/etl-a/run", json={"nodes": ["web1"]})
     assert stored_trigger(node).only.exempt == ("etl-b",)
+
+
+@pytest.mark.parametrize(("nodes", "only"), [("all", NodeFilter()), (["web1"], NodeFilter(("web1",))), (None, None)])
+async def test_a_trial_can_run_on_several_nodes(node, api, nodes, only):
+    job = {"name": "uptime", "command": "uptime", "tags": {"role": "web"}}
+    await problem(await api.post("/v1/trials", json={**job, "nodes": ["db1"]}), 400, "nodes")
+    assert (await api.post("/v1/trials", json={**job, "nodes": nodes})).status == 201
+    assert (stored_trigger(node).only, node.mirror.jobs) == (only, {})
