@@ -29,7 +29,8 @@ def describe_node_filter(only: NodeFilter | None) -> NodeFilterSchema | None:
 
 def read_node_filter(services: Services, job: Job, spec: RunSpec) -> NodeFilter | None:
     """Return the filter that a request asks for, if any. Raises HttpError 400."""
-    if not (spec.nodes or spec.tags):
+    repeats_job = spec.tags == job.tags and not job.chain  # A program for Dkron may send the whole job as the body.
+    if not spec.nodes and (repeats_job or not spec.tags):
         return None
     only = NodeFilter(tuple(sorted(set(spec.nodes or ()))), spec.tags)
     candidates = candidates_of(services)

@@ -62,6 +62,7 @@ def test_the_environment_of_a_run_has_no_secrets(node: Agent) -> None:
         "DKRON_FIRE_TIME": format_rfc3339(group),
         "DKRON_ATTEMPT": "1",
         "DKRON_EPOCH": str(execution["epoch"]),
+        "DKRON_NODE": execution["node_name"],
         "ENV_JOB_NAME": "env",
     }
 

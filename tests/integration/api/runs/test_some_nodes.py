@@ -58,6 +58,12 @@ async def test_a_choice_outside_the_jobs_tags_is_refused(node, api, tag, body, w
     assert not node.mirror.triggers
 
 
+async def test_the_jobs_own_tags_narrow_nothing(node, api):
+    await create(api, tags={"role": "gone:1"})
+    assert (await api.post(RUN, json={"name": "job1", "tags": {"role": "gone:1"}})).status == 200
+    assert stored_trigger(node).only is None
+
+
 async def test_a_drained_node_is_refused(api):
     await create(api, tags={"role": "web"})
     assert (await api.post("/v1/nodes/web1/drain")).status == 200
