@@ -48,6 +48,8 @@ def _is_exempt(services: Services, candidates: CandidateNodes, step: Job, only: 
         return True
     chosen = candidates.for_job(step, only)
     if chosen.alive or chosen.absent or chosen.refusing:
+        if node_count(step, only) != node_count(step):
+            raise invalid("tags", f"have a count, which could pick other nodes for {step.name}: name the nodes")
         return False
     members = expected_members(step.tags, services.cluster.members())
     if any(node.tags.keys() & only.tags.keys() for node in members):

@@ -75,6 +75,7 @@ async def test_a_later_step_for_other_machines_runs_as_usual_unless_its_tags_con
     assert "later step etl-b" in await problem(
         await api.post("/v1/jobs/etl-a/run", json={"tags": {"env": "test"}}), 400
     )
+    assert "a count" in await problem(await api.post("/v1/jobs/etl-a/run", json={"tags": {"env": "live:1"}}), 400)
     await api.post("/v1/jobs/etl-a/run", json={"nodes": ["web1"]})
     assert stored_trigger(node).only.exempt == ("etl-b",)
 
