@@ -52,6 +52,7 @@ async def test_create_a_job_with_curl(api: TestClient) -> None:
         "depends_on": None,
         "approval": None,
         "same_node": False,
+        "rollout": None,
         "chain": "",
         "first_step": False,
         "on": "success",
