@@ -5766,7 +5766,7 @@ paths:
       operationId: tryJob
       x-needs: edit
       tags: [jobs]
-      summary: Run a job once on one of its nodes, without saving it. Your roles must allow you to save it.
+      summary: Run a job once on one or more of its nodes, without saving it. Your roles must allow you to save it.
       description: The job needs no schedule. The run has no retries, starts no dependents, notifies nobody, and is not counted. It is
         skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is deleted 10 minutes after
         its end. Without `inputs_of`, it gets the newest results of its parents.
@@ -5784,6 +5784,14 @@ paths:
                   values: {type: object, nullable: true, description: Values of the job's parameters.}
                   inputs_of: {type: string, nullable: true, description: The `run_id` of a run of the job. The trial gets its scheduled
                       time and its parents' results.}
+                  nodes:
+                    oneOf:
+                    - type: string
+                      enum: [all]
+                    - type: array
+                      minItems: 1
+                      items: {type: string}
+                    description: '`all` that the job''s tags pick, or the names of some of them. Default: one of them.'
       responses:
         '201':
           description: Created.
@@ -9221,6 +9229,7 @@ components:
           allOf:
           - {$ref: '#/components/schemas/RunAnswer'}
           description: Only if its run has waited for approval, and was approved or rejected.
+        retry_of: {type: string, description: 'For a retry on another node: the node of the previous attempt.'}
     Executor:
       type: object
       description: What jobs can run.

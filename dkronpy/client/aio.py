@@ -222,10 +222,18 @@ class AsyncClient:
         body = {"nodes": nodes, "parameters": dict(parameters or {}), "dry_run": dry_run}
         return await self._post_once(f"{path}/rerun", body, idempotency_key)
 
-    async def try_job(self, job: Mapping[str, Any], parameters: Mapping[str, object] | None = None) -> dict[str, Any]:
+    async def try_job(
+        self,
+        job: Mapping[str, Any],
+        parameters: Mapping[str, object] | None = None,
+        *,
+        nodes: str | Sequence[str] | None = None,
+    ) -> dict[str, Any]:
         """Run a job once without saving it, with the values of its `parameters`. Return at once. The result has
-        `warnings`, and the temporary `job_name` and the `run_id` for `wait`."""
-        body = encoded({**job, "values": dict(parameters or {})})
+        `warnings`, and the temporary `job_name` and the `run_id` for `wait`.
+
+        `nodes` is "all" that its tags pick, or a list of names. Default: one of them."""
+        body = encoded({**job, "values": dict(parameters or {}), **({} if nodes is None else {"nodes": nodes})})
         return await self._send_once("POST", "/v1/trials", None, {"Content-Type": "application/json"}, body=body)
 
     async def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> shapes.RunResult:

@@ -672,6 +672,8 @@ class Execution(TypedDict):
     """For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why."""
     answer: NotRequired[dict[str, str]]
     """Only if its run has waited for approval, and was approved or rejected."""
+    retry_of: NotRequired[str]
+    """For a retry on another node: the node of the previous attempt."""
     output: str
     """Bytes that are not UTF-8 are shown as U+FFFD."""
     output_truncated: bool
