@@ -52,6 +52,7 @@ EVERYTHING = """
   queue_limit: 5
   concurrency_groups: [Data base]
   priority: -1
+  rollout: {at_once: 25%, stop_after: 1}
   wait_for_target: 1m
   retention: {count: none, failed_count: 3, size: 1500000}
   notify: {to: ops, on: [], after: 3, escalate: {to: boss}}
