@@ -224,7 +224,7 @@ def test_a_script_of_another_user_outlives_the_agent_and_leaves_only_its_result(
     machine.sh("systemctl restart dkron-server; touch /var/team-b/go")
     run = machine.ended("script")
     assert (run["success"], run["return_data"]) == (True, {"word": "hello"})
-    machine.sh(f"test ! -e {run['output']}")
+    machine.wait_for(f"test ! -e {run['output'].strip()}")
 
 
 def test_the_server_may_write_its_acts_to_var_log(machine: Machine) -> None:
