@@ -131,12 +131,8 @@ class ConcurrencyGroupWriter(NamedRecords[ConcurrencyGroup]):
     _stored_under = "groups"
 
     def _audit_values(self, name: str, record: ConcurrencyGroup) -> FieldValues:
-        return {
-            "max": record.max,
-            "per_node": record.per_node,
-            "description": record.description,
-            "source": record.source,
-        }
+        values = {"max": record.max, "description": record.description, "source": record.source}
+        return values | ({"per_node": True} if record.per_node else {})
 
     async def define(
         self,
