@@ -136,7 +136,7 @@ def _explain(step: ChainStep, causes: str) -> str:
         case StepState.NOT_NEEDED:
             return "its condition was not met"
         case StepState.ADDED_LATER:
-            return "it was added after this run"
+            return "it was added or brought back after this run"
         case StepState.UNKNOWN:
             return "it did not run for this chain, or its run is no longer kept"
         case _:

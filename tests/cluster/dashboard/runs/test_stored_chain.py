@@ -51,6 +51,7 @@ def test_a_chain_is_one_entry_with_one_outcome(dashboard, tmp_path):
     browser.click(".crumbs a", "site")
     browser.find(".runs tr", "site-check failed")
     browser.find(".heading .state", "Failed")
+    browser.find(".chain-step[title='site-publish: blocked']")
     assert browser.violations() == []
     dashboard.look("chain")
     dashboard.open("/jobs?q=site-&status=failed")
@@ -67,6 +68,13 @@ def test_a_chain_is_one_entry_with_one_outcome(dashboard, tmp_path):
     browser.click("button", "Delete all steps")
     browser.click("dialog button", "Delete")
     browser.shows("4 jobs deleted.")
+    dashboard.open("/jobs")
+    browser.click("a", "Deleted jobs")
+    browser.click("[aria-label='Bring back site']")
+    browser.shows("site is back.")
+    assert len(server.call("GET", "/v1/jobs?chain=site")) == 4
+    for step in ("tidy", "publish", "check", "build"):
+        dashboard.delete(f"site-{step}")
     browser.refused(404)
 
 

@@ -11,9 +11,9 @@ const RESULTS = {
   '': { tone: 'quiet', words: 'no result yet' },
 };
 
-/** `jobs` as `/v1/graph` returns them; `current` is highlighted. */
-export function Graph({ jobs, current }) {
-  const steps = stepsOf(jobs);
+/** `jobs` as `/v1/graph` returns them; `current` is highlighted. `looks` has the {tone, words} that replace the own state of some jobs. */
+export function Graph({ jobs, current, looks = new Map() }) {
+  const steps = stepsOf(jobs).map((step) => ({ ...step, ...looks.get(step.job_name) }));
   const { frame, layout } = useLayout(steps, CARD_HEIGHT);
   useLayoutEffect(() => { // a large graph begins at this job
     frame.current.scrollTop = frame.current.querySelector('[aria-current]').offsetTop - frame.current.clientHeight / 2;

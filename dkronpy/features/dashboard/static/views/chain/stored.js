@@ -55,10 +55,18 @@ export function StoredChain({ name }) {
     ${data && !latest && html`<${Card} title=""><${Empty}>There is no chain of this name, or your roles don’t show its first step.<//><//>`}
     ${latest && html`<div class="stack">
       <${Attention} first=${first} history=${latest} />
-      <${JobDependencies} job=${first} beat=${beat} />
+      <${JobDependencies} job=${first} beat=${beat} looks=${stepLooks(latest)} />
       <div class="halves"><${Summary} first=${first} /><${Steps} steps=${steps} order=${Object.keys(latest.runs[0]?.steps ?? {})} /></div>
       <${Runs} first=${first} history=${shown} />
     </div>`}`;
+}
+
+/** How the steps stand in the run that the heading tells of. @param {History} history */
+function stepLooks(history) {
+  return new Map(tellingOutcome(history)?.steps.map((step) => {
+    const { tone, word } = lookOf(step);
+    return [step.job_name, { tone, words: word.toLowerCase(), blocked: step.state === 'blocked' }];
+  }));
 }
 
 /** @param {{first: Job, steps: Job[]}} props */

@@ -14,7 +14,7 @@ import { dependentsFirst } from './plan.js';
 
 const AT_ONCE = 6;
 const NAMED_IN_BAR = 5;
-const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first. You can bring jobs back for 7 days.';
+const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first. Runs that wait, also for approval, are skipped. You can bring jobs back for 7 days.';
 
 const notStarted = (job) => !startsHere(job) && (job.shadow ? 'shadow' : 'run elsewhere');
 /** A step that is selected together with its parent would run twice. */
