@@ -75,6 +75,8 @@ def _check_names(candidates: CandidateNodes, job: Job, only: NodeFilter) -> None
     for node in (node for node in only.nodes if node not in matches.expected):
         if node in dict(matches.absent):
             raise invalid("nodes", f"{node} is drained: leave it out, or put it back into service")
+        if "," in node:
+            raise invalid("nodes", f"{node[:130]} is no node's name: give each name separately, without commas")
         problem = "lacks the tags or the executor for this run" if candidates.knows(node) else "is no known node"
         raise invalid("nodes", f"{node[:130]} {problem}: {_name_choices(candidates, job)}")
     if (count := node_count(job, only)) is not None and len(only.nodes) > count:

@@ -179,6 +179,8 @@ def _describe_results(executions: Sequence[Execution]) -> str:
         elif execution.state.is_final and (reason := explain_failure(execution)) and not execution.success:
             more += f" ({reason})"
         words = _SLOT_WORDS.get(execution.reason) or _STATE_WORDS[execution.state]
+        if execution.is_unsent and not execution.reason and len(executions) > 1:
+            words = "waits for the node to connect before it starts"
         nodes.setdefault((words, more), []).append(execution.node)
     return ", and ".join(f"{result} on {_list_nodes(found)}{more}" for (result, more), found in nodes.items())
 

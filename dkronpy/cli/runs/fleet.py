@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_lines, poll
 from dkronpy.cli.runs.triggers import read_tags, report_result
-from dkronpy.client import Conflict
-from dkronpy.console.context import CommandContext, UsageError
+from dkronpy.client import Conflict, Refused
+from dkronpy.console.context import CommandContext, CommandError, UsageError
 from dkronpy.console.job_fields import nest_fields
 from dkronpy.console.parser import CommandParser, add_count, add_pairs, add_repeatable
 
@@ -47,7 +47,15 @@ def run_command(context: CommandContext, arguments: Namespace) -> int:
     program = arguments.words[0]
     if " " in program and not program.startswith(("/", ".")):
         raise UsageError(f"no shell reads the command: write -- sh -c {shlex.quote(program)}")
-    trial = context.client.try_job(_build_job(arguments), nodes=arguments.node or "all")
+    try:
+        trial = context.client.try_job(_build_job(arguments), nodes=arguments.node or "all")
+    except Refused as error:
+        if error.status != 403 or not (fields := [each.field for each in error.errors if each.field]):
+            raise
+        fix = " ".join(f"--set {field}=VALUE" for field in fields)
+        raise CommandError(
+            str(error), notes=[f"The command runs as a job. To fit it to your role, add {fix}"]
+        ) from error
     name, run_id = trial["job_name"], int(trial["run_id"])
     try:
         for warning in (each for each in trial["warnings"] if each["field"] == "nodes"):

@@ -16,10 +16,11 @@ _STAGES_BY_STATE: Final = {
     "running": "running",
     "dispatched": "starting",
     "queued": "waiting",
-    **dict.fromkeys(("failed", "timed_out", "killed", "lost", "missed"), "failed"),
+    **dict.fromkeys(("failed", "timed_out", "killed", "lost"), "failed"),
+    "missed": "missed",
     "skipped": "skipped",
 }
-_STAGES_WITH_NAMES: Final = ("running", "starting", "failed")
+_STAGES_WITH_NAMES: Final = ("running", "starting", "failed", "missed")
 
 
 def list_last_attempts(run: Sequence[Execution]) -> list[Execution]:

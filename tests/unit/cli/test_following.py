@@ -186,3 +186,10 @@ def test_logs_of_unknown_runs(dkron: Dkron, server: FakeServer) -> None:
     assert (dkron("job", "logs", "a", "--run", "7").code, dkron("job", "logs", "a", "--run", "7-1-n1").code) == (3, 3)
     assert dkron("job", "logs", "a", "--run", "newest").code == 2
     assert dkron("job", "logs", "b").code == 3
+
+
+def test_exec_says_which_field_the_role_needs(dkron: Dkron, server: FakeServer) -> None:
+    problem = {"error": "name: must be shop-*", "errors": [{"field": "name", "message": "must be shop-*"}]}
+    server.on("POST", "/v1/trials", Answer(json.dumps(problem).encode(), status=403))
+    result = dkron("exec", "--node", "web1", "--", "id")
+    assert (result.code, "--set name=" in result.err) == (1, True)

@@ -43,6 +43,7 @@ async def test_the_choice_is_stored_shown_and_audited(node, api):
         ("web", {"nodes": ["web1", "db1"]}, "db1 lacks the tags"),
         ("web", {"nodes": ["web9"]}, "web9 is no known node: choose among away, web1, web2"),
         ("web", {"nodes": ["web1"], "tags": {"env": "live"}}, "web1 lacks the tags"),
+        ("web", {"nodes": ["web1,web2"]}, "separately"),
         ("web", {"nodes": []}, "at least 1"),
         ("web", {"nodes": [""]}, "is empty"),
         ("web", {"node": "web1"}, "nodes"),
