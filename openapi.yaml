@@ -6585,8 +6585,8 @@ components:
             stop_after: {type: integer, maximum: 1000000, minimum: 1, nullable: true, description: 'The number of failed nodes after which
                 those that still wait are skipped. By default, the rollout goes on.'}
           nullable: true
-          description: 'Lets the nodes of a run take turns, in the order of their names. A run keeps the values that it began with. If you
-            omit this field, the stored value is kept: `null` removes it.'
+          description: 'Lets the nodes of a run take turns, in the order of their names. Runs that overlap share the slots. A run keeps
+            the values that it began with. If you omit this field, the stored value is kept: `null` removes it.'
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}
@@ -6869,8 +6869,8 @@ components:
             stop_after: {type: integer, maximum: 1000000, minimum: 1, nullable: true, description: 'The number of failed nodes after which
                 those that still wait are skipped. By default, the rollout goes on.'}
           nullable: true
-          description: 'Lets the nodes of a run take turns, in the order of their names. A run keeps the values that it began with. If you
-            omit this field, the stored value is kept: `null` removes it.'
+          description: 'Lets the nodes of a run take turns, in the order of their names. Runs that overlap share the slots. A run keeps
+            the values that it began with. If you omit this field, the stored value is kept: `null` removes it.'
         metadata:
           type: object
           additionalProperties: {type: string, maxLength: 100000}

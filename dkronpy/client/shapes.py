@@ -1627,8 +1627,8 @@ class JobInput(TypedDict, total=False):
     """Runs the job on each node where its parent's run has ended as required, and waits for one that is away. A run
     that you start by hand gets the node where the parent ran last. The job needs exactly one parent, or `on`."""
     rollout: Mapping[str, Any]
-    """Lets the nodes of a run take turns, in the order of their names. A run keeps the values that it began with. If
-    you omit this field, the stored value is kept: `null` removes it."""
+    """Lets the nodes of a run take turns, in the order of their names. Runs that overlap share the slots. A run keeps
+    the values that it began with. If you omit this field, the stored value is kept: `null` removes it."""
     metadata: Mapping[str, Any]
     """Your own labels, for filters and folders. The dashboard shows URLs as links."""
     retries: int | None

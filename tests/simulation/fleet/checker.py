@@ -48,7 +48,7 @@ class Fleet(Absences):
             self.wait(1)
             if not (self.store.runs or self.store.triggers):
                 slots = self.scheduler.runs.slots
-                assert (slots.runs, slots.waiting, slots._used) == ({}, {}, {}), "no slot leaks"
+                assert (slots.runs, slots.waiting, slots._used, slots._rollouts) == ({}, {}, {}, {}), "no slot leaks"
                 return
         raise AssertionError("a run never ends")
 
@@ -104,10 +104,16 @@ class Fleet(Absences):
         assert all(each.reason != Reason.ROLLOUT_STOPPED for each in before.executions.values())
 
     def _carry_out(self, step):
+        before = self.running()
         super()._carry_out(step)
         running = self.running()
+        for key in {*running}.difference(before):
+            if key.attempt == 1 and (rollout := self.rollouts[key.run_key]):
+                others = (each for each in before if each.job == key.job and self.rollouts[each.run_key])
+                assert sum(1 for _ in others) < rollout[0], "the runs of a job share its slots"
+        for name, count in Counter(key.job for key in running).items():
+            self.peak[name] = max(self.peak[name], count)
         for run, count in Counter(key.run_key for key in running).items():
-            self.peak[run[0]] = max(self.peak[run[0]], count)
             assert not self.rollouts[run] or count <= self.rollouts[run][0], f"{count} nodes at once in {run}"
         for (group, node), count in Counter(
             (each, key.node) for key in running for each in self.groups[key.run_key]

@@ -65,6 +65,16 @@ def test_the_rest_is_skipped_after_enough_nodes_have_failed_their_last_retry(sto
     assert world.store.states["patch"].status is JobStatus.PARTIALLY_FAILED
 
 
+def test_a_second_run_shares_the_slots_and_goes_after_the_first():
+    world = begin(Rollout(2))
+    world.wait(1)
+    world.trigger("patch")
+    world.finish()
+    first, second = ([each.started for each in run.executions.values()] for run in world.runs())
+    assert (world.peak["patch"], len(first), len(second)) == (2, 6, 6)
+    assert max(first) <= min(second)
+
+
 def test_a_kill_of_one_node_ends_the_rest():
     world = begin(Rollout(2))
     world.kill(hold(world)[0], by="bob")

@@ -51,5 +51,5 @@ def apply_kills(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
             endings.end_execution(scheduler, batch, killed_before_start(execution, now), now)
         else:
             batch.kills.append(KillExecution(key, key in scheduler.kills.forced))
-            scheduler.runs.slots.check_run(key.run_key)
+            scheduler.runs.slots.check_rollouts(key.job)
     scheduler.kills.unhandled.extend(postponed)

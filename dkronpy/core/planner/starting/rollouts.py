@@ -14,14 +14,16 @@ from dkronpy.core.values.units import TimeNs
 
 
 def fill_slots(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
-    """The groups come first, because their slots go to the runs of several jobs in order of priority."""
+    """The groups come first, because their slots go to the runs of several jobs in order of priority. Of
+    a job's rollouts, the oldest goes first."""
     slots = scheduler.runs.slots
     for line in [*slots.lines_to_check]:
         if _serve_line(scheduler, batch, line, now):
             del slots.lines_to_check[line]
-    for key in [*slots.runs_to_check]:
-        if _advance_rollout(scheduler, batch, scheduler.runs[key], now):
-            slots.runs_to_check.pop(key, None)
+    for key in sorted(slots.runs_to_check):
+        if not _advance_rollout(scheduler, batch, scheduler.runs[key], now):
+            return
+        slots.runs_to_check.discard(key)
 
 
 def _serve_line(scheduler: SchedulerState, batch: Batch, line: Line, now: TimeNs) -> bool:
@@ -45,8 +47,6 @@ def _serve_line(scheduler: SchedulerState, batch: Batch, line: Line, now: TimeNs
 
 def _advance_rollout(scheduler: SchedulerState, batch: Batch, run: Run, now: TimeNs) -> bool:
     """Start or skip the next nodes of a run. Return False if the batch had no room for that."""
-    if run.first.limits is None or not run.first.limits.at_once:
-        return True
     while (execution := _next_in_rollout(scheduler, run)) is not None:
         if not batch.has_room(Cost.RESULT, run):
             return False

@@ -28,8 +28,8 @@ def find_missing_slot(scheduler: SchedulerState, execution: Execution) -> Reason
 def has_rollout_slot(scheduler: SchedulerState, execution: Execution) -> bool:
     if execution.limits is None or not execution.limits.at_once:
         return True
-    active = scheduler.runs.slots.runs[execution.job, execution.run_id].active
-    return len(active) < execution.limits.at_once and not explain_stop(scheduler, execution)
+    active = scheduler.runs.slots.count_active(execution.job)
+    return active < execution.limits.at_once and not explain_stop(scheduler, execution)
 
 
 def explain_stop(scheduler: SchedulerState, execution: Execution) -> str:

@@ -32,12 +32,16 @@ class SlotTable:
         self._limits = limits
         self._used = Counter[Line]()
         self.runs: dict[tuple[str, int], RunSlots] = {}
+        self._rollouts: dict[str, dict[int, RunSlots]] = {}
+        """Those of the `runs` that have a rollout, by job. They share its slots."""
         self.waiting: dict[Line, dict[ExecutionKey, None]] = {}
-        self.runs_to_check: dict[tuple[str, int], None] = {}
+        self.runs_to_check: set[tuple[str, int]] = set()
         self.lines_to_check: dict[Line, None] = {}
 
     def add_run(self, run: Run) -> None:
-        self.runs[run.job, run.run_id] = RunSlots()
+        slots = self.runs[run.job, run.run_id] = RunSlots()
+        if run.first.limits is not None and run.first.limits.at_once:
+            self._rollouts.setdefault(run.job, {})[run.run_id] = slots
         run.on_change = self._note_change
         for execution in run.executions.values():
             self._note_change(run, None, execution)
@@ -47,11 +51,16 @@ class SlotTable:
     def end_run(self, run: Run) -> None:
         run.on_change = None
         del self.runs[run.job, run.run_id]
-        self.runs_to_check.pop((run.job, run.run_id), None)
+        self.runs_to_check.discard((run.job, run.run_id))
+        if (rollouts := self._rollouts.get(run.job, {})).pop(run.run_id, None) and not rollouts:
+            del self._rollouts[run.job]
 
-    def check_run(self, key: tuple[str, int]) -> None:
-        if key in self.runs and self.runs[key].waiting:
-            self.runs_to_check[key] = None
+    def check_rollouts(self, job: str) -> None:
+        self.runs_to_check.update((job, run_id) for run_id, run in self._rollouts.get(job, {}).items() if run.waiting)
+
+    def count_active(self, job: str) -> int:
+        """Return how many slots of the job's rollout are taken."""
+        return sum(len(run.active) for run in self._rollouts[job].values())
 
     def check_group(self, name: str) -> None:
         self.lines_to_check |= {line: None for line in self.waiting if line[0] == name}
@@ -74,7 +83,7 @@ class SlotTable:
             self._forget(progress, old)
         if new is not None:
             self._count(progress, run, new)
-        self.check_run((run.job, run.run_id))
+        self.check_rollouts(run.job)
 
     def _count(self, progress: RunSlots, run: Run, execution: Execution) -> None:
         key = execution.key
