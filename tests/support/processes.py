@@ -269,6 +269,14 @@ class Agent:
                 return found[::-1]
             cursor = f"&cursor={following}"
 
+    def executions_until_disabled(self, name: str) -> list[Any]:
+        """Like `executions`, without the last fires, which are skipped if they had not started when the job was
+        disabled."""
+        found = self.executions(name)
+        while found and found[-1]["reason"] == "disabled":
+            found.pop()
+        return found
+
     def ended(self, name: str, group: int, within: float = 60) -> Any:
         """Wait until the newest attempt of a group has ended, and return that execution."""
 

@@ -40,7 +40,7 @@ def test_catchup_policies_after_an_outage(agent: Agent, witness: Witness) -> Non
     assert len(ran) == len(set(ran)), "a fire ran twice"
     late: dict[str, list[Any]] = {}
     for name in POLICIES:
-        executions = agent.executions(name)
+        executions = agent.executions_until_disabled(name)
         seconds = [fire_second(execution) for execution in executions]
         assert seconds == list(range(seconds[0], seconds[-1] + 1)), "a second has no outcome or several"
         succeeded = {f"{name}/{e['id']}" for e in executions if e["state"] == "success"}

@@ -25,9 +25,9 @@ def test_real_runs_history_and_fires_agree(agent: Agent, witness: Witness, capsy
     recorded: list[str] = []
     late: list[float] = []
     for name, (job, answered) in jobs.items():
-        executions = agent.executions(name)
+        executions = agent.executions_until_disabled(name)
         begun, ended = (parse_rfc3339(job[key]) // SECOND for key in ("created_at", "updated_at"))
-        fires = [fire_second(execution) for execution in executions]
+        fires = [fire_second(execution) for execution in agent.executions(name)]
         assert fires == list(range(begun + 1, fires[-1] + 1))
         assert ended <= fires[-1] <= answered, "a fire may be decided while the change is being written"
         assert {execution["state"] for execution in executions} == {"success"}

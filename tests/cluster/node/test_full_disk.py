@@ -89,7 +89,7 @@ def test_a_node_survives_a_full_disk(small_disk: Path, make_agent: Callable[...,
     agent.change("each", disabled=True)
     until(lambda: agent.get("/v1/busy") == [], 60, "nothing runs")
 
-    executions = agent.executions("each")
+    executions = agent.executions_until_disabled("each")
     seconds = [fire_second(execution) for execution in executions]
     assert seconds == list(range(seconds[0], seconds[-1] + 1)), "a second has no outcome or several"
 

@@ -91,7 +91,7 @@ def test_jobs_continue_while_runners_are_killed(agent: Agent, witness: Witness) 
     started = Counter(witness.lines())
     assert set(started.values()) == {1}, "a fire ran twice"
     for name in names:
-        executions = agent.executions(name)
+        executions = agent.executions_until_disabled(name)
         seconds = [fire_second(execution) for execution in executions]
         assert seconds == list(range(seconds[0], seconds[-1] + 1)), "a second has no outcome or several"
         states = Counter(execution["state"] for execution in executions)
@@ -111,7 +111,7 @@ def each_second_succeeded_once(agent: Agent, witness: Witness, names: list[str])
     until(lambda: agent.get("/v1/busy") == [], 60, "no run stays open")
     ran: list[str] = []
     for name in names:
-        executions = agent.executions(name)
+        executions = agent.executions_until_disabled(name)
         seconds = [fire_second(execution) for execution in executions]
         assert seconds == list(range(seconds[0], seconds[-1] + 1))
         for execution in executions:

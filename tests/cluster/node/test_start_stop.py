@@ -213,7 +213,7 @@ def test_a_read_only_store_blocks_neither_runs_nor_reads(agent: Agent, witness: 
     assert agent.ended("long", group)["exit_code"] == 4
     agent.change("each", disabled=True)
     until(lambda: agent.get("/v1/busy") == [], 60, "nothing runs")
-    executions = agent.executions("each")
+    executions = agent.executions_until_disabled("each")
     assert {execution["state"] for execution in executions} == {"success"}
     assert sorted(witness.lines()) == sorted(execution["id"] for execution in executions)
 
