@@ -100,6 +100,7 @@ def _create(agent: Agent) -> None:
     agent.job("watched", "echo never", schedule="0 6 * * *", shadow=True)
     agent.job("export", 'echo 4711 > "$RETURN_FILES_DIR/sum"')
     agent.job("pay", 'cat "$PARENT_FILES_DIR/sum"', schedule="", parent_job="export", approval="admin", same_node=True)
+    agent.job("patch", "true", rollout={"at_once": "25%", "stop_after": 1})
     agent.job("deleted", "true")
     request = {"method": "GET", "url": f"http://127.0.0.1:{agent.port}/liveness", "expectCode": "200"}
     for job in (
