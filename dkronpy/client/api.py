@@ -184,9 +184,9 @@ class Client:
         at: str | datetime | None = None,
         type: str | None = None,
         description: str | None = None,
+        idempotency_key: str | None = None,
         nodes: Sequence[str] | None = None,
         tags: Mapping[str, str] | None = None,
-        idempotency_key: str | None = None,
     ) -> int:
         """Run a job now, or `at` a time (RFC 3339 or a `datetime` with a zone), optionally with environment variables
         and parameters. Return the run's group at once, before the run has started; `wait` waits for its end.
