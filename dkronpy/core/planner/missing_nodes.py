@@ -100,7 +100,7 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
     if not nodes:
         away = matches.absent_labels or unknown_last_node(scheduler.state(job.name), scheduler.nodes.candidates)
         return [], Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing), away)
-    if len(nodes) > (max_nodes := _max_nodes(job, run, nodes)):
+    if len(nodes) > (max_nodes := _max_nodes(scheduler, job, run, nodes)):
         detail = f"{len(nodes)} nodes match; a run can have at most {max_nodes}"
         if max_nodes < MAX_EXECUTIONS_PER_RUN:
             detail += " with such long variables and names"
@@ -121,14 +121,13 @@ def required_nodes(scheduler: SchedulerState, job: Job, run: Execution) -> Seque
     return nodes
 
 
-def _max_nodes(job: Job, run: Execution | None, nodes: Sequence[str]) -> int:
+def _max_nodes(scheduler: SchedulerState, job: Job, run: Execution | None, nodes: Sequence[str]) -> int:
     if run is None or len(nodes) <= _MAX_NODES_WITHOUT_SIZE_CHECK:
         return MAX_EXECUTIONS_PER_RUN
     group = max(job.concurrency_groups, key=len, default="")
-    if job.rollout or group:  # Any group may count for each node.
-        limits = SlotLimits(len(nodes), len(nodes), job.concurrency_groups)
-        run = replace(run, concurrency_group=group, limits=limits, waited_for=Reason.GROUP_FULL)
-    return max_executions_for(run, nodes)
+    if (limits := slot_limits(scheduler, job, run, len(nodes))) is not None:
+        run = replace(run, limits=limits, waited_for=Reason.GROUP_FULL)
+    return max_executions_for(replace(run, concurrency_group=group), nodes)
 
 
 def slot_limits(scheduler: SchedulerState, job: Job, run: Execution, nodes: int) -> SlotLimits | None:
@@ -152,7 +151,8 @@ def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picke
     taken = set(picked)
     absent = [node for node in awaited if node not in taken and scheduler.nodes.roster.is_expected(node, run.decided)]
     # Absent nodes must not make the run too large for those that are present.
-    return absent[: max(min(count, _max_nodes(job, run, [*picked, *absent])) - len(picked), 0)]
+    room = min(count, _max_nodes(scheduler, job, run, [*picked, *absent])) - len(picked)
+    return absent[: max(room, 0)]
 
 
 def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
