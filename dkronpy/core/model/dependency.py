@@ -100,9 +100,8 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def names(self) -> tuple[str, ...]:
-        return tuple(
-            [parent.job for parent in self.parents]
-        )  # Every walk of the graph asks, and a generator is slower.
+        # Every walk of the graph asks, and a generator is slower.
+        return tuple([parent.job for parent in self.parents])
 
     @property
     def needs_only_one_parent(self) -> bool:

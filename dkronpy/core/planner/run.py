@@ -256,6 +256,5 @@ def max_executions_for(run: Execution, nodes: Iterable[str]) -> int:
         output_size=1 << 30,
     )
     shared = len(_encode((run.env, run.origin)))
-    return min(
-        max(_MAX_RECORD_BYTES - shared, 0) // StoredExecutions([(largest.key, largest)]).size, MAX_EXECUTIONS_PER_RUN
-    )
+    size = StoredExecutions([(largest.key, largest)]).size
+    return min(max(_MAX_RECORD_BYTES - shared, 0) // size, MAX_EXECUTIONS_PER_RUN)

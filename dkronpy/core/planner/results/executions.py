@@ -123,9 +123,8 @@ def plan_retry(
         return None
     node = failed.node
     if job.retry.on is RetryTarget.ANY:
-        nodes = matching_node_names(job.tags, capable_members(job, filter_members(failed.only, members))) or [
-            failed.node
-        ]
+        capable = capable_members(job, filter_members(failed.only, members))
+        nodes = matching_node_names(job.tags, capable) or [failed.node]
         nodes = [
             name for name in nodes if ExecutionKey(failed.job, failed.run_id, failed.attempt + 1, name) not in used_keys
         ]
