@@ -50,7 +50,8 @@ EDIT_BATCH_DELAY_SECONDS = 0.05
 """Seconds between two batches that start nothing, while edits keep arriving."""
 BATCH_INTERVAL_PER_RUN_SECONDS = 0.002
 MAX_BATCH_INTERVAL_SECONDS = 0.04
-"""The longest pause after a batch that leaves no work undone. It pays, because a commit costs as much as five runs."""
+"""The longest pause after a batch that leaves no work undone. It pays, because a commit costs as much as five runs.
+A result that other jobs wait for ends the pause."""
 SEND_SECONDS = 0.001
 """The shortest pause after a batch that starts runs. Planning the next one blocks the tasks that send them."""
 MAX_SESSION_WAIT_SECONDS = 0.2
@@ -77,6 +78,7 @@ class Leader:
         self._resources = resources
         self._scheduler = scheduler
         self._wake = asyncio.Event()
+        self._parent_ended = asyncio.Event()
         observe_commit = resources.metrics.commit_seconds.observe
         self._committer = Committer(resources.store, resources.keys, epoch, resources.mirror.cursor, observe_commit)
         renamer = Renamer(resources, epoch)
@@ -100,6 +102,7 @@ class Leader:
             wake=self._wake.set,
             is_outdated=lambda name: any(node.name == name and node.is_outdated for node in resources.members()),
             started=self._on_started,
+            ended=self._on_ended,
             secret=resources.catalog.secrets.read_value,
             renames=resources.mirror.past_renames,
             file_requested=self._files.add,
@@ -195,6 +198,7 @@ class Leader:
         previous_time = resources.now()
         while not self._stopping:
             self._wake.clear()
+            self._parent_ended.clear()
             now = resources.now()
             if now - previous_time > STALL_THRESHOLD_NS:
                 await resources.suspension.check()
@@ -234,15 +238,15 @@ class Leader:
             next_batch_at = clock() + self._batch_interval(now)
             await self._committer.commit(batch)
             self._apply_batch(batch, sessions)
+            if batch.dispatches:
+                await asyncio.sleep(SEND_SECONDS)
             wait = next_batch_at - clock()
             if scheduler.inbox.edits and not (batch.dispatches or scheduler.backlogs):
                 wait = self._until_next_fire(EDIT_BATCH_DELAY_SECONDS)
             elif not batch.decided:  # Otherwise fires wait too, because one-time jobs may be due every millisecond.
                 wait = self._until_next_fire(wait)
-            if batch.dispatches:
-                wait = max(wait, SEND_SECONDS)
             if wait > 0:
-                await asyncio.sleep(wait)
+                await wait_for_event(self._parent_ended, wait)
 
     def _plan(self, now: TimeNs) -> Batch | None:
         begun = time.perf_counter()  # The event loop's clock may stand still until its next iteration.
@@ -288,6 +292,10 @@ class Leader:
     def _on_started(self, message: ExecutionStarted) -> None:
         for task in self._tasks:
             task.on_execution_start(message)
+
+    def _on_ended(self, key: ExecutionKey) -> None:
+        if key.job in self._scheduler.dependents:
+            self._parent_ended.set()
 
     async def _before_output(self, chunks: Sequence[OutputChunk]) -> None:
         for task in self._tasks:

@@ -140,8 +140,9 @@ class NodeSession(Protocol):
 
 
 class NodeSessions:
-    """Holds at most one session per node. `wake` is called when the inbox has something new, and `started` when an
-    execution has started. `holds_lease` returns whether nodes may start executions. `secret` decrypts a secret."""
+    """Holds at most one session per node. `wake` is called when the inbox has something new, and `started` and
+    `ended` when an execution has done so. `holds_lease` returns whether nodes may start executions. `secret` decrypts
+    a secret."""
 
     def __init__(
         self,
@@ -154,6 +155,7 @@ class NodeSessions:
         wake: Callable[[], None],
         started: Callable[[messages.ExecutionStarted], None],
         secret: Callable[[str], str],
+        ended: Callable[[ExecutionKey], None] = lambda _key: None,
         renames: Sequence[Rename] = (),
         is_outdated: Callable[[str], bool] = lambda _node: False,
         file_requested: Callable[[NodeSession, messages.ArchiveRequest], None] = lambda *_: None,
@@ -176,10 +178,10 @@ class NodeSessions:
         self._is_outdated = is_outdated
         self._wake = wake
         self._on_started = started
+        self._on_ended = ended
         self._on_file_request = file_requested
         self._secret = secret
         self._renames = renames
-        """The latest inventory of each node, without its executions."""
         self._unconfirmed: dict[ExecutionKey, float] = {}
         """The event loop time at which each dispatch was sent that its node has not answered yet, oldest first."""
         self._clock = asyncio.get_running_loop().time
@@ -310,6 +312,7 @@ class NodeSessions:
 
     def _deliver_result(self, result: ExecutionEnded) -> None:
         self._inbox.ended.append(result)
+        self._on_ended(result.key)
         if not self.seconds_left_for_starts():
             self._wake()
 
