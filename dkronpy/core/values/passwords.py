@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Final
 
 from dkronpy.core.values.placeholders import without_placeholders
@@ -58,7 +59,12 @@ _WEBHOOK_PATTERN: Final = re.compile(
 
 def is_secret_name(name: str) -> bool:
     """Return whether the name of a variable, a header or an option says that its value is a secret."""
-    return _SECRET_NAME_PATTERN.search(_WORD_BREAK_PATTERN.sub(" ", name[-80:]).strip().lower()) is not None
+    return _ends_like_secret_name(name[-80:])
+
+
+@lru_cache(1024)  # The pattern is slow, and all jobs have the same few options.
+def _ends_like_secret_name(end: str) -> bool:
+    return _SECRET_NAME_PATTERN.search(_WORD_BREAK_PATTERN.sub(" ", end).strip().lower()) is not None
 
 
 def has_private_key(text: str) -> bool:

@@ -12,7 +12,7 @@ import sqlite3
 import sys
 import threading
 import time
-from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from copy import copy
 from dataclasses import dataclass
@@ -44,6 +44,11 @@ UNION ALL SELECT * FROM (SELECT key, value, revision FROM kv WHERE key >= ? AND 
 _REVISIONS_SQL = """\
 WITH wanted (number, key) AS (VALUES {})
 SELECT group_concat(number || ' ' || revision, ' ') FROM wanted CROSS JOIN kv USING (key)
+"""
+_LIST_TOGETHER_SQL = """\
+WITH wanted (prefix, last) AS (VALUES {})
+SELECT prefix, key, value, revision FROM wanted CROSS JOIN kv
+WHERE key IN (SELECT key FROM kv WHERE key >= prefix AND key < last ORDER BY key LIMIT ?) ORDER BY key
 """
 _REPLACE_SQL = "INSERT OR REPLACE INTO kv VALUES {}"
 """Moves changed rows to the end of the table. Records that change together, such as the states of jobs with the same
@@ -96,6 +101,17 @@ class SqliteStore(Store):
         async with parts.list_lock:
             with self._translate_errors():
                 return await _read_page(parts.list_db, prefix, after, limit)
+
+    async def _list_together(self, prefixes: Sequence[str]) -> Mapping[str, Sequence[StoreEntry]]:
+        listings = {prefix: list[StoreEntry]() for prefix in prefixes}
+        bounds = [bound for prefix in listings for bound in (prefix, _prefix_end(prefix))]
+        sql = _LIST_TOGETHER_SQL.format(",".join(["(?,?)"] * len(listings)))
+        get_db = self._require_open().get_db
+        with self._translate_errors():
+            for prefix, *row in get_db.execute(sql, (*bounds, contract.SHORT_LISTING_KEYS + 1)).fetchall():
+                listings[prefix].append(StoreEntry(*row))
+        await asyncio.sleep(0)
+        return {prefix: found for prefix, found in listings.items() if len(found) <= contract.SHORT_LISTING_KEYS}
 
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
         return self._require_open().feed.watch(prefix, revision)
