@@ -16,6 +16,8 @@ ARGUMENTS = {
     "callbacks": "",
     "fires": "--seconds 10 --sweep",
     "api": "--seconds 5",
+    "writes": "",
+    "chains": "",
     "files": "",
     "start": "",
     "idle": "",
