@@ -110,7 +110,7 @@ class SqliteStore(Store):
         with self._translate_errors():
             for prefix, *row in get_db.execute(sql, (*bounds, contract.SHORT_LISTING_KEYS + 1)).fetchall():
                 listings[prefix].append(StoreEntry(*row))
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # The query has blocked the event loop, and more may follow.
         return {prefix: found for prefix, found in listings.items() if len(found) <= contract.SHORT_LISTING_KEYS}
 
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[StoreEvent]]:
