@@ -11,6 +11,7 @@ writes the jobs to SQLite.
 """
 
 import argparse
+import json
 import random
 import re
 import secrets
@@ -33,10 +34,7 @@ local n = 0
 wrk.headers["Content-Type"] = "application/json"
 request = function()
   n = n + 1
-  local body = string.format(
-    '{"name":"job-ROUND-%d","schedule":"*/5 HOUR * * *","executor":"shell","executor_config":{"command":"echo %d"}}',
-    n, n)
-  return wrk.format("POST", "/v1/jobs", nil, body)
+  return REQUEST
 end
 """
 
@@ -153,10 +151,18 @@ def compare(
         print(f"  {target.name:26}{rate:12,.0f}{median(costs):10,.0f}{min(costs):8,.0f}{ratio:14.2f}")
 
 
+def create_request(prefix: str) -> str:
+    """Return a Lua expression for the request that creates the job with this prefix and the number `n`. The job is not
+    due soon."""
+    schedule = f"*/5 {(time.localtime().tm_hour + 12) % 24} * * *"
+    job = {"name": f"{prefix}%d", "schedule": schedule, "executor": "shell", "executor_config": {"command": "echo %d"}}
+    return f"""wrk.format("POST", "/v1/jobs", nil, string.format('{json.dumps(job, separators=(",", ":"))}', n, n))"""
+
+
 def creating(folder: Path, number: int) -> list[str]:
-    """Return the options with which wrk creates the jobs of a round. None of them is due soon."""
-    script, hour = folder / "create.lua", (time.localtime().tm_hour + 12) % 24
-    script.write_text(CREATE.replace("ROUND", str(number)).replace("HOUR", str(hour)))
+    """Return the options with which wrk creates the jobs of a round."""
+    script = folder / "create.lua"
+    script.write_text(CREATE.replace("REQUEST", create_request(f"job-{number}-")))
     return ["-s", str(script)]
 
 

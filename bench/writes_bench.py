@@ -14,13 +14,14 @@ from pathlib import Path
 from statistics import median
 
 from bench.agent import ROOT, Agent, agent, cpu_seconds, unpacked
+from bench.api_bench import create_request
 
 SCRIPT = """
-local sent, answered = -1, 0  -- wrk builds one request that it doesn't send
+local n, answered = -1, 0  -- wrk builds one request that it doesn't send
 wrk.headers["Content-Type"] = "application/json"
 request = function()
-  sent = sent + 1
-  if sent > JOBS then return wrk.format("GET", "/v1/leader") end
+  n = n + 1
+  if n > JOBS then return wrk.format("GET", "/v1/leader") end
   return REQUEST
 end
 response = function(status, headers, body)
@@ -29,20 +30,15 @@ response = function(status, headers, body)
   if answered == JOBS then os.exit(0) end
 end
 """
-JOB = '{"name":"job-%d","schedule":"*/5 HOUR * * *","executor":"shell","executor_config":{"command":"echo %d"}}'
-REQUESTS = {
-    "created": f"""wrk.format("POST", "/v1/jobs", nil, string.format('{JOB}', sent, sent))""",
-    "deleted": 'wrk.format("DELETE", "/v1/jobs/job-" .. sent)',
-}
+REQUESTS = {"created": create_request("job-"), "deleted": 'wrk.format("DELETE", "/v1/jobs/job-" .. n)'}
 IDLE_SHARE = 0.05
 SAMPLE_SECONDS = 0.4
 
 
 def send(server: Agent, request: str, jobs: int) -> tuple[float, float]:
     """Return the answers per second, and the processor seconds for each job."""
-    hour = (time.localtime().tm_hour + 12) % 24  # No job is due soon.
     script = server.data.parent / "requests.lua"
-    script.write_text(SCRIPT.replace("REQUEST", request).replace("HOUR", str(hour)).replace("JOBS", str(jobs)))
+    script.write_text(SCRIPT.replace("REQUEST", request).replace("JOBS", str(jobs)))
     before, begun = cpu_seconds(server.process.pid), time.monotonic()
     command = ["wrk", "-t1", "-c16", "-d10m", "-s", str(script), f"http://{server.address}"]
     subprocess.run(command, stdout=subprocess.DEVNULL, check=True)

@@ -63,6 +63,7 @@ class Pair:
             holds_lease=lambda: True,
             wake=lambda: None,
             started=lambda _: None,
+            ended=lambda _: None,
             secret=str,
         )
         self._asker = DriverClient(self.sessions.node_requests, "n1")
