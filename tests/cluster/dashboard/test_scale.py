@@ -50,6 +50,14 @@ const [seconds, done] = arguments;
 })().then(done);
 """
 """Draws the overview as often as the server's events do in so many seconds."""
+MOST_USED = ["views/jobs/jobs.js", "views/job/job.js", "views/run/execution.js"]
+"""The views that the page loads by itself, once it is idle."""
+AWAIT_MODULES = """
+const [paths, done] = arguments;
+const main = document.querySelector('script[type=module]').src;
+Promise.all(paths.map((path) => import(new URL(path, main)))).then(() => done());
+"""
+"""Ends when the modules and all that they import have arrived."""
 TAKING_TURNS = """
 const parse = JSON.parse;
 let turn = 0;
@@ -96,12 +104,14 @@ def test_first_load_is_light(large: str, browser: Browser, record_property: Reco
     browser.find(".health")  # No leader schedules these jobs, so the verdict changes once the first one is overdue.
     entries = "performance.getEntriesByType('navigation').concat(performance.getEntriesByType('resource'))"
     sizes = f"return {entries}.filter((e) => e.name.includes('/ui/')).map((e) => [e.name, e.transferSize])"
+    browser.until(f"{MOST_USED}.every((path) => {entries}.some((e) => e.name.endsWith(path)))")
+    browser.driver.execute_async_script(AWAIT_MODULES, MOST_USED)
     files = browser.script(sizes)
     weight = sum(size for _, size in files)
     record_property("bytes", weight)
     assert len(files) > 30
     assert 20_000 < weight <= WEIGHT
-    assert all("uplot.js" not in name and "/editor/" not in name for name, _ in files)
+    assert [name for name, _ in files if "uplot.js" in name or "/editor/" in name] == []
 
 
 def open_runs(origin: str, browser: Browser) -> None:

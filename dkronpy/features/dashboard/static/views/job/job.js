@@ -18,7 +18,6 @@ import { RerunDialog, runJob, startsHere } from '../../parts/run-job.js';
 import { SilenceDialog } from '../../parts/silence-dialog.js';
 import { JobStatus } from '../../parts/state.js';
 import { isTroubled, TroubleCard } from '../../parts/trouble.js';
-import { RunDialog } from './run-dialog.js';
 import { JobSummary } from './summary.js';
 import { Compared } from './compared.js';
 
@@ -27,6 +26,7 @@ const JobDefinition = lazy(() => import('./definition.js'), 'JobDefinition');
 const JobExplain = lazy(() => import('./explain.js'), 'JobExplain');
 const LinkDialog = lazy(() => import('./link-dialog.js'), 'LinkDialog');
 const RenameDialog = lazy(() => import('./rename.js'), 'RenameDialog');
+const RunDialog = lazy(() => import('./run-dialog.js'), 'RunDialog');
 const JobRuns = lazy(() => import('./runs.js'), 'JobRuns');
 
 const TABS = [
