@@ -273,6 +273,7 @@ class ExecutionManager(ExecutionListener):
         if output.mask is not None:
             data = output.mask.mask_json(data)
             problem = output.mask.mask_text(problem)
+        lost_output = "" if node_fault else output.write_error  # Without a start, only the note of `error` is lost.
         has_cause = connect_error or state is ExecutionState.FAILED
         execution.ended = ExecutionEnded(
             key=execution.key,
@@ -280,7 +281,7 @@ class ExecutionManager(ExecutionListener):
             started=execution.started_at,
             finished=execution.exited.at if execution.exited else time.time_ns(),
             exit_code=exit_code,
-            error="; ".join(filter(None, (error, output.write_error, problem)))[:MAX_ERROR_CHARS],
+            error="; ".join(filter(None, (error, lost_output, problem)))[:MAX_ERROR_CHARS],
             size=output.size,
             sha256=output.sha256(),
             tail_start=0 if inline else output.size,

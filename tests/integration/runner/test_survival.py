@@ -473,6 +473,20 @@ async def test_on_a_full_disk_orders_are_rejected_and_the_runner_continues(small
         await agent.clean_up()
 
 
+async def test_a_command_that_a_full_disk_keeps_from_starting_has_lost_no_output(small_disk: Path):
+    agent = Agent(small_disk / "spool")
+    await agent.connect()
+    try:
+        await agent.run("true")  # The journal has then reserved room for further orders.
+        fill(small_disk / "filler")
+        ended = await agent.run("#!/bin/sh\necho hello\n")
+        assert (ended.state, ended.started, ended.unable) == (ExecutionState.FAILED, None, True)
+        assert "No space left on device" in ended.error
+        assert "is missing" not in ended.error
+    finally:
+        await agent.clean_up()
+
+
 async def test_an_output_file_never_costs_the_newest_output(small_disk: Path):
     agent = Agent(small_disk / "spool")
     await agent.connect()
