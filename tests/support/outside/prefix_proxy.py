@@ -1,13 +1,12 @@
 """A reverse proxy that serves a node under a path prefix, as in front of several services."""
 
-import asyncio
-import threading
 from collections.abc import Generator
 from contextlib import contextmanager
 
 from aiohttp import ClientConnectionError, ClientSession, ClientTimeout, web
 from multidict import CIMultiDict
 
+from tests.support.loop_thread import loop_thread
 from tests.support.processes import HOST, free_port
 
 _HOP: frozenset[str] = frozenset({"connection", "transfer-encoding", "content-length", "keep-alive"})
@@ -17,17 +16,13 @@ _HOP: frozenset[str] = frozenset({"connection", "transfer-encoding", "content-le
 def prefix_proxy(port: int, prefix: str) -> Generator[str]:
     """Serve the node on `port` under `prefix`, such as `/cron`. Yield the address including the prefix."""
     here = free_port()
-    loop = asyncio.new_event_loop()
-    thread = threading.Thread(target=loop.run_forever)
-    thread.start()
-    runner = asyncio.run_coroutine_threadsafe(_serve(here, port, prefix), loop).result(10)
-    try:
-        yield f"http://{HOST}:{here}{prefix}"
-    finally:
-        asyncio.run_coroutine_threadsafe(runner.cleanup(), loop).result(20)
-        loop.call_soon_threadsafe(loop.stop)
-        thread.join()
-        loop.close()
+    with loop_thread() as thread:
+        runner = thread.run(_serve(here, port, prefix))
+        try:
+            yield f"http://{HOST}:{here}{prefix}"
+        finally:
+            thread.close_servers()
+            thread.run(runner.cleanup())
 
 
 async def _serve(here: int, port: int, prefix: str) -> web.AppRunner:
