@@ -40,16 +40,18 @@ class Redis(StoreServer):
     def store(self, address: str | None = None, *, timeout: float = CALM, patience: float = 60.0) -> RedisStore:
         return RedisStore(StoreAccess([address or self.address], timeout=timeout, resume_timeout=patience))
 
-    def call(self, *command: str) -> str:
-        """Return its answer to a command: a line, or the text after it."""
+    def call(self, *command: str, login: Sequence[str] = ()) -> str:
+        """Return its answer to a command: a line, or the text after it. `login` has the arguments of AUTH."""
         host, _, port = self.address.rpartition(":")
-        words = [f"${len(word.encode())}\r\n{word}\r\n" for word in command]
         with ExitStack() as stack:
             connection = stack.enter_context(socket.create_connection((host, int(port)), timeout=30))
             if self.tls:
                 connection = stack.enter_context(self.tls.wrap_socket(connection, server_hostname=host))
-            connection.sendall(f"*{len(words)}\r\n{''.join(words)}".encode())
             answer = stack.enter_context(connection.makefile("rb"))
+            if login:
+                connection.sendall(_pack("AUTH", *login))
+                assert answer.readline() == b"+OK\r\n"
+            connection.sendall(_pack(*command))
             line = answer.readline().decode().rstrip()
             return answer.read(int(line[1:])).decode() if line.startswith("$") else line
 
@@ -73,6 +75,11 @@ class Redis(StoreServer):
     def count(self, command: str, key: str) -> int:
         """Return the number that a command answers about a key."""
         return int(self.call(command, key).removeprefix(":"))
+
+
+def _pack(*command: str) -> bytes:
+    words = [f"${len(word.encode())}\r\n{word}\r\n" for word in command]
+    return f"*{len(words)}\r\n{''.join(words)}".encode()
 
 
 class LowestRedis(Redis):
@@ -107,12 +114,17 @@ class Sentinel(Redis):
 
 
 @contextmanager
-def running_replica(master: Redis, *options: str) -> Generator[Redis]:
-    """Start a replica, and wait until it has copied the master's data."""
+def running_replica(master: Redis, *options: str, login: Sequence[str] = ()) -> Generator[Redis]:
+    """Start a replica, and wait until it has copied the master's data and the master counts it. That can be a second
+    later. `login` is the user and password for the master."""
+    if login:
+        options += ("--masteruser", login[0], "--masterauth", login[1])
     folder = master.folder / f"replica-{free_port()}"
     folder.mkdir()
     with Redis(folder, "--replicaof", *master.address.split(":"), *options) as replica:
         until(lambda: "master_link_status:up" in replica.call("INFO", "replication"), 90, "the replica has the data")
+        online = f"port={replica.address.rpartition(':')[2]},state=online"
+        until(lambda: online in master.call("INFO", "replication", login=login), 90, "the master counts the replica")
         yield replica
 
 

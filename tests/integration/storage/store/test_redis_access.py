@@ -186,10 +186,9 @@ class TestUsers:
     ) -> None:
         user = "dkron" if "user dkron" in " ".join(of_sentinel) else ""
         rules = ["--user", "dkron", "on", ">secret", "~*", "+@all"] if user else ["--requirepass", "secret"]
-        login = ["--masteruser", user or "default", "--masterauth", "secret"]
         with (
             Redis(tmp_path, *rules) as redis,
-            running_replica(redis, *login),
+            running_replica(redis, login=(user or "default", "secret")),
             Sentinel(tmp_path, redis, *of_sentinel) as sentinel,
         ):
             machine = f"sentinel://{sentinel.address}/mymaster"
