@@ -224,11 +224,15 @@ class RedisEndpoints(Failover[RedisEndpoint, RedisPipeline]):
         shared = await self.connection()
         await self._reload_tls()
         try:
-            return await self._connect_to(shared.endpoint)
+            dedicated = await self._connect_to(shared.endpoint)
         except StoreUnavailableError as error:
             reason = f"it accepts no second connection: {error}"
             self.fail_over(shared, reason)
             raise StoreUnavailableError(f"redis at {shared.endpoint}: {reason}") from error
+        if not shared.is_usable:  # A failover in the meantime has only closed the connections that were open then.
+            await dedicated.close()
+            raise StoreUnavailableError(f"redis at {shared.endpoint}: {shared.close_reason}")
+        return dedicated
 
     async def close(self) -> None:
         """Close every connection at once."""

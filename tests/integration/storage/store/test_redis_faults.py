@@ -183,7 +183,7 @@ async def test_watches_follow_commits_to_another_server(redis: Redis, tmp_path: 
     """A watch must not stay with a server that other calls no longer use."""
     (tmp_path / "other").mkdir()
     with Redis(tmp_path / "other") as other, running_replica(redis), running_replica(other):
-        store = RedisStore(StoreAccess([redis.address, other.address]))
+        store = RedisStore(StoreAccess([redis.address, other.address], timeout=CALM))
         async with opened(store):
             follower = await Follower.of(store)
             machines = store._require_open().endpoints
@@ -198,6 +198,28 @@ async def test_watches_follow_commits_to_another_server(redis: Redis, tmp_path: 
             await follower.compacted()
             async with opened(other.store()) as reading:
                 assert await reading.get("works")
+
+
+async def test_a_watch_that_connects_during_a_failover_leaves_the_old_server(
+    redis: Redis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "other").mkdir()
+    with Redis(tmp_path / "other") as other, running_replica(redis), running_replica(other):
+        store = RedisStore(StoreAccess([redis.address, other.address], timeout=CALM))
+        async with opened(store):
+            await soon(store)
+            machines = store._require_open().endpoints
+            connect = machines._connect_to
+
+            async def after_a_failover(endpoint):
+                monkeypatch.undo()
+                machines.fail_over(await machines.connection(), "a test")
+                await soon(store)
+                return await connect(endpoint)
+
+            monkeypatch.setattr(machines, "_connect_to", after_a_failover)
+            follower = await Follower.of(store)
+            await follower.compacted()
 
 
 class TestFailover:
