@@ -103,9 +103,14 @@ class Leader:
         self.waiting.append(request)
         asyncio.get_running_loop().call_soon(self.answer_newest)
 
+    def end_session(self) -> None:
+        """The requests of a session end with it, also those that were about to be answered."""
+        self.waiting.clear()
+        self.line.on_session_end()
+
     def answer_newest(self) -> None:
-        request = self.waiting.pop()
-        if self.sent < self.budget:
+        if self.waiting and self.sent < self.budget:
+            request = self.waiting.pop()
             self.sent += request.size
             data = self.archives[request.parent[0]][request.offset : request.offset + request.size]
             self.line.receive(ArchiveResponse(request.number, data))
@@ -138,7 +143,7 @@ async def test_permissions_and_links_arrive(tmp_path) -> None:
 async def test_a_download_goes_on_in_the_next_session_and_is_kept_for_a_repeated_dispatch(tmp_path) -> None:
     leader = Leader(tmp_path, len(DATA) // 2, one=(archive := pack(a=DATA)))
     (await leader.begin_download()).cancel()
-    leader.line.on_session_end()
+    leader.end_session()
     leader.budget = 1 << 30
     leader.line.on_session_start()
     for _ in range(2):
