@@ -38,6 +38,28 @@ _RECORDS = {
     "/channels/ops": {"webhook": {"url": f"{_CLOSED_PORT}/hook"}, "default": True, "limit": 5},
     "/roles/team-a": {"level": "editor", "jobs": ["team-a-*"], "users": ["nobody"]},
 }
+_CHAINS = """
+- name: etl
+  schedule: "0 2 1 * *"
+  concurrency: queue
+  parameters: [{name: REGION, default: eu}]
+  steps:
+    - {name: extract, command: 'echo rows=42 >> "$RETURN_DATA_FILE"; echo "$REGION" > "$RETURN_FILES_DIR/region"'}
+    - {name: count, command: echo counted}
+    - {name: load, depends_on: extract, approval: admin, command: 'echo "$REGION $PARENT_DATA_ROWS"'}
+    - {name: join, depends_on: [count, load], command: 'echo "$REGION $PARENT_EXTRACT_DATA_ROWS"'}
+    - {name: clean-up, on: always, command: echo cleaned}
+- name: monthly
+  schedule: "0 3 1 * *"
+  steps:
+    - {name: sum, command: echo "$SCHEDULE_DATE"}
+    - {name: book, approval: admin, command: echo "$SCHEDULE_DATE"}
+- name: upgrade
+  steps:
+    - {name: prepare, command: echo prepared}
+    - {name: install, command: exit 1, rollout: {at_once: 1}, retries: 1, retry: {initial: 720h}}
+    - {name: finish, on: always, command: echo finished}
+"""
 _LISTS = ("/jobs", "/groups", "/calendars", "/settings", "/roles", "/channels", "/secrets", "/silences")
 _WAITING = ("/approvals", "/deleted-jobs")
 
@@ -60,6 +82,7 @@ def _record_server(folder: Path, release: Path) -> Path:
         agent.start()
         _create(agent)
         _use(agent)
+        _leave_chains_open(agent, folder / "chains.yml")
         names = sorted(job["name"] for job in agent.get("/v1/jobs"))
         paths = [*_LISTS, *(f"/jobs/{name}/{part}" for part in ("executions", "changes") for name in names)]
         paths += [*_WAITING, f"/jobs/export/executions/{agent.executions('export')[0]['id']}/files"]
@@ -129,6 +152,30 @@ def _use(agent: Agent) -> None:
     agent.change("several", owner="changed")
     agent.post("/v1/jobs/hashed/rename", {"name": "renamed"})
     until(lambda: b"\ndkron_groups_in_store 1" in agent.call("GET", "/metrics").body, 120, "only that step is left")
+
+
+def _leave_chains_open(agent: Agent, file: Path) -> None:
+    """Leave runs of chains behind: one that waits for approval with half a join, one that is queued behind it, those
+    of a backfill, one whose rollout waits for a retry, and one that waits for that rollout's slot."""
+
+    def states(name: str) -> list[str]:
+        return sorted(execution["state"] for execution in agent.executions(name))
+
+    api = f"--api=http://127.0.0.1:{agent.port}"
+    file.write_text(_CHAINS)
+    forked.dkron("apply", str(file), api)
+    for region in ("us", "asia"):
+        forked.dkron("job", "run", "etl", f"--param=REGION={region}", api)
+        forked.dkron("job", "run", "upgrade", api)
+    forked.dkron("job", "backfill", "monthly", "--from=130d", api)
+    expected = {
+        "etl-extract": ["queued", "success"],
+        "etl-count": ["success"],
+        "etl-load": ["queued"],
+        "monthly-book": ["queued", "queued"],
+        "upgrade-install": ["failed", "queued", "queued"],
+    }
+    until(lambda: {name: states(name) for name in expected} == expected, 120, "the chains wait")
 
 
 def _record_cluster(folder: Path, data: Path, release: Path) -> None:
