@@ -2,4 +2,4 @@
 
 Throughout the code, a *fire* is a time at which a job is due."""
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"

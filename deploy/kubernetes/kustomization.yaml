@@ -14,4 +14,4 @@ resources:
 images:
   - name: dkronpy
     newName: registry.example.com/dkronpy
-    newTag: "0.6.0" # the release
+    newTag: "0.7.0" # the release

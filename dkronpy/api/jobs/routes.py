@@ -231,7 +231,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             dated = with_days(spec, job, now)
             record = to_trigger(dated, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
             only = read_node_filter(self._services, job, spec)
-            return msgspec.structs.replace(record, traceparent=traceparent_of(request)).narrowed(only)
+            return msgspec.structs.replace(record, traceparent=traceparent_of(request), only=only)
 
         run_id = await self._catalog.requests.trigger(name, trigger)
         assert run_id is not None, "a trigger without conditions is always written"

@@ -22,7 +22,7 @@ from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
-from dkronpy.core.model.runs.execution import NODE_FILTER_FENCE, ExecutionState, NodeResult, Reason, TriggerOrigin
+from dkronpy.core.model.runs.execution import ExecutionState, NodeResult, Reason, TriggerOrigin
 from dkronpy.core.model.trigger_requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.planner.chains.graph import find_reachable, find_side_parents, find_steps
 from dkronpy.core.planner.run import Run
@@ -105,8 +105,6 @@ class RerunRoutes(ContextResource, tag="jobs"):
             ended = job_time_formatter(job, self._now())(run.ended_at)
             how = "succeeded" if named.succeeded else "was made up for"
             raise RerunError("nodes", f"this run {how} on {ended}: to repeat it anyway, choose all nodes")
-        if spec.nodes in (None, "failed") and run.origin is not None and run.origin.rerun_nodes == NODE_FILTER_FENCE:
-            raise RerunError("nodes", "this run was for some nodes, and an older leader has lost which: choose them")
         names = spec.nodes if isinstance(spec.nodes, tuple) else ()
         choice = NodeChoice()
         if names or not (spec.nodes == "all" or run.succeeded):
@@ -229,7 +227,7 @@ class RerunRoutes(ContextResource, tag="jobs"):
             run=None if run_id is None else describe_run(run_id),
             rerun_of=str(origin.rerun_of),
             scheduled_time=format_rfc3339(origin.chain.past_time),
-            nodes=list(origin.rerun_nodes),
+            nodes=list(origin.nodes),
             other_nodes=sorted(result.node for result in origin.kept),
             dependent_jobs=sorted(filter(self._visibility_of(request).sees, self._mirror.dependents.get(name, ()))),
             warnings=list(warnings),

@@ -83,7 +83,8 @@ class TrialRoutes(ContextResource, tag="jobs"):
             usable_secrets=usable,
         )
         self._check_can_run(request, job)
-        trigger = trigger.narrowed(NodeFilter() if nodes == "all" else read_node_filter(self._services, job, spec))
+        only = NodeFilter() if nodes == "all" else read_node_filter(self._services, job, spec)
+        trigger = msgspec.structs.replace(trigger, only=only)
         trigger = await TrialInputs(self._context).add_to(trigger, job, data.get("inputs_of"), visibility)
         name, run_id = await self._catalog.trials.start(job, trigger, audited_values(job))
         warnings = [*find_warnings(job), *find_missing_inputs(job, trigger, visibility)]

@@ -60,9 +60,10 @@ _FIELDS_WITHOUT_EFFECT: Final = (
     "retention", "intended", "applied_set", "empty_concurrency",
 )  # fmt: skip
 """The fields that don't change what a run does."""
-FENCE_TAG: Final = "dkron_needs_release_0_6"
+FENCE_TAG: Final = "dkron_needs_release_0_7"
 """A tag that no node has. The store has it in jobs that the last release would start without heeding a newer field.
 Each release needs a name of its own for it, because the last one removes the tag that it knows."""
+_FENCE_TAG_OF_0_6: Final = "dkron_needs_release_0_6"
 _FENCE_TAG_OF_0_5: Final = "dkron_needs_release"
 """Release 0.5.0 stores this in jobs with `approval` or `same_node`."""
 
@@ -375,6 +376,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         if self.stored_disabled:
             msgspec.structs.force_setattr(self, "disabled", False)
             msgspec.structs.force_setattr(self, "stored_disabled", False)
+        if _FENCE_TAG_OF_0_6 in self.tags:
+            self._remove_tag(_FENCE_TAG_OF_0_6)
         # A fence stays if an older server has dropped its field in an edit, so that the job doesn't run without it.
         if _FENCE_TAG_OF_0_5 in self.tags and (self.same_node or self.approval is not None):
             self._remove_tag(_FENCE_TAG_OF_0_5)
@@ -387,10 +390,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_fenced(self) -> bool:
         """Whether the job has a field that the last release must not ignore, and so is stored with `FENCE_TAG`."""
-        has_new_limits = any(parameter.has_new_limits for parameter in self.parameters)
-        return bool(self.chain or self.nothing_to_do or self.rollout or has_new_limits) or needs_this_release(
-            self.executor, self.executor_config
-        )
+        return needs_this_release(self.executor, self.executor_config)
 
     @property
     def revision(self) -> TimeNs:

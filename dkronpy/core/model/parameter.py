@@ -86,11 +86,6 @@ class Parameter(Document, frozen=True, gc=False, omit_defaults=True):
     def value_type(self) -> ParameterType:
         return ParameterType.DATE if self.is_date else self.type
 
-    @property
-    def has_new_limits(self) -> bool:
-        """Whether 0.5.0 would accept values that the parameter doesn't allow."""
-        return bool(self.is_date or self.pattern or self.min or self.max)
-
     def check(self) -> None:
         if (self.min or self.max) and self.value_type in (ParameterType.STRING, ParameterType.BOOLEAN):
             raise ValueError("min and max need the type integer, number or date: write one, or use pattern")

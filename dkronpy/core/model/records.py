@@ -11,7 +11,6 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.runs.execution import (
-    NODE_FILTER_FENCE,
     ChainContext,
     Execution,
     NodeFilter,
@@ -171,9 +170,6 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     kept: tuple[NodeResult, ...] = ()
     traceparent: str = ""
     only: NodeFilter | None = None
-
-    def narrowed(self, only: NodeFilter | None) -> TriggerRecord:
-        return self if only is None else msgspec.structs.replace(self, only=only, nodes=self.nodes or NODE_FILTER_FENCE)
 
     @property
     def is_planned(self) -> bool:

@@ -12,9 +12,8 @@ import msgspec
 from dkronpy.core.options.container_commands import find_command_problems
 from dkronpy.core.options.http import HTTP_DESCRIPTION, HttpConfig, parse_http
 from dkronpy.core.options.options import ExecutorConfigError, OptionReader, PluginDescription, Problems, parse_boolean
-from dkronpy.core.options.shell import HOME_PATTERN, SHELL_DESCRIPTION, ShellConfig, parse_shell
-from dkronpy.core.values.passwords import ADD_MASK_COMMAND
-from dkronpy.core.values.placeholders import find_file_paths, uses_variables
+from dkronpy.core.options.shell import SHELL_DESCRIPTION, ShellConfig, parse_shell
+from dkronpy.core.values.placeholders import uses_variables
 from dkronpy.core.values.units import SECOND, DurationNs, parse_duration
 
 EXTERNAL_EXECUTOR: Final = "external"
@@ -93,14 +92,9 @@ def needs_variables(executor: str, config: Mapping[str, str]) -> bool:
     return executor != HTTP_DESCRIPTION.name or uses_variables(config)
 
 
-def needs_this_release(executor: str, config: Mapping[str, str]) -> bool:
-    """Whether the last release would misread the options: it would send a placeholder as text, or print a secret."""
-    text = "".join(config.values())
-    if "{{" in text and (uses_variables(config) or find_file_paths(config.get("env", ""))):
-        return True
-    paths = config.keys() & {"cwd", "env_file"}
-    has_home = executor == "shell" and any(HOME_PATTERN.match(config[each]) for each in paths)
-    return has_home or (executor != EXTERNAL_EXECUTOR and ADD_MASK_COMMAND in text)
+def needs_this_release(executor: str, config: Mapping[str, str]) -> bool:  # noqa: ARG001
+    """Whether a leader or node of the last release would misread the options, and so must not run the job."""
+    return False
 
 
 def config_warnings(executor: str, config: Mapping[str, str]) -> Problems:

@@ -83,7 +83,7 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
     if run is not None and (wanted := required_nodes(scheduler, job, run)):
         unfit: list[str] = sorted(set(wanted).difference(matches.alive, dict(matches.absent)))
         away = [node for node in wanted if node not in matches.in_session and node not in unfit]
-        needs_all = run.origin is not None and bool(run.origin.rerun_nodes)
+        needs_all = run.origin is not None and bool(run.origin.nodes)
         if len(unfit) == len(wanted) or (unfit and needs_all):
             detail = f"{join_names_with_verb(unfit, 'has', 'have')} left, or can no longer run the job"
             return [], Blocker(Reason.NO_TARGET, detail)
@@ -110,7 +110,7 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
 
 def required_nodes(scheduler: SchedulerState, job: Job, run: Execution) -> Sequence[str]:
     """Return the nodes that a request names, or that `same_node` asks for. Without any, the job's tags pick them."""
-    named = () if run.origin is None else run.origin.rerun_nodes or run.named_nodes
+    named = () if run.origin is None else run.origin.nodes or run.named_nodes
     if named or not job.same_node or run.only is not None:
         return named
     nodes = [node for parent in (run.origin.parents if run.origin else ()) for node in parent.nodes]

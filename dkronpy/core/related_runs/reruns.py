@@ -192,7 +192,8 @@ def build_rerun(
         rerun_of=first.rerun_of or run.run_id,
         nodes=tuple(sorted(nodes)),
         kept=tuple(result for result in run.node_results() if nodes and result.node not in nodes),
-    ).narrowed(origin.only)
+        only=origin.only,
+    )
     if len(sides) < len(newest) or json_size(record) > MAX_RUN_BYTES_WITH_DATA:
         problem = (
             "needs more results of other steps and nodes than can be stored: run the first step again on all nodes"

@@ -10,7 +10,7 @@ from dkronpy.core.model.job import Concurrency, Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.rollout import Rollout
-from dkronpy.core.model.runs.execution import NODE_FILTER_FENCE, ExecutionState, NodeFilter
+from dkronpy.core.model.runs.execution import ExecutionState, NodeFilter
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.chains.test_drawn_graphs import finish, rerun
@@ -49,7 +49,7 @@ class Fleet(Watched):
         super()._report(ended)
 
     def narrow(self, name, *nodes, exempt=(), **tags):
-        return self.trigger(name, only=NodeFilter(nodes, tags, exempt), nodes=NODE_FILTER_FENCE)
+        return self.trigger(name, only=NodeFilter(nodes, tags, exempt))
 
     def ran(self, name, run_id=None):
         own = (each for each in self.history.values() if each.job == name and run_id in (None, each.run_id))

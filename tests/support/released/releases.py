@@ -14,7 +14,7 @@ from tests.support.programs import ROOT
 
 FOLDER = ROOT / "tests" / "data" / "released"
 RELEASES = sorted(FOLDER.iterdir())
-LAST_RELEASE_COMMIT = "4e231d4aef3a5d715412a5817cb5da8daedb1127"
+LAST_RELEASE_COMMIT = "967aa122580ae4b3c0260af32b636c878f617b45"
 FIRST_SERVER = "kept"
 """The name of the single server, from which the cluster has grown."""
 _KEY = "cmVsZWFzZWQtZGF0YS1vZi1ka3JvbnB5LTMyYnl0ZXM="

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.job import FENCE_TAG, Edit, Job
+from dkronpy.core.model.records import TriggerRecord
 from dkronpy.storage.catalog.keys import encode
 
 
@@ -21,3 +22,10 @@ def test_the_tag_of_0_5_is_dropped_unless_the_job_has_lost_its_field(same_node, 
     job = msgspec.json.decode(msgspec.json.encode(stored), type=Job)
     assert job.tags == tags
     assert msgspec.json.decode(encode(job)).get("tags", {}) == tags
+
+
+def test_what_0_6_stored_to_keep_0_5_from_running_is_dropped():
+    job = msgspec.json.decode(b'{"name": "load", "tags": {"dkron_needs_release_0_6": "true", "a": "b"}}', type=Job)
+    assert job.tags == {"a": "b"}
+    stored = b'{"at": 1, "nodes": ["dkron_needs_release_0_6"], "only": {"nodes": ["web1"]}}'
+    assert msgspec.json.decode(stored, type=TriggerRecord).origin.nodes == ()

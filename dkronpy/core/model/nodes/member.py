@@ -12,7 +12,7 @@ from dkronpy.core.model.nodes.home import Home
 from dkronpy.core.model.nodes.limits import NodeLimits
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, needs_this_release
 
-PROTOCOL_LEVEL: Final = 3
+PROTOCOL_LEVEL: Final = 4
 """What this release understands of other nodes' messages and records. Raise it when a peer must not be sent something
 that the release before doesn't know."""
 PROTOCOL_TAG: Final = "dkron_protocol"

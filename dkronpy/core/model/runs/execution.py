@@ -79,10 +79,6 @@ class NodeFilter(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     left by the time of a step must not make that step run on all others."""
 
 
-NODE_FILTER_FENCE: Final = ("dkron_needs_release_0_6",)
-"""The `nodes` that are stored with a `NodeFilter`. The last release ignores the filter, but finds no such node."""
-
-
 class SharedContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """What the steps of a stored chain share. Jobs outside the chain get none of it."""
 
@@ -366,9 +362,9 @@ class TriggerOrigin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The span of the request, whose trace the run continues."""
     only: NodeFilter | None = None
 
-    @property
-    def rerun_nodes(self) -> tuple[str, ...]:
-        return () if self.only is not None and self.nodes == NODE_FILTER_FENCE else self.nodes
+    def __post_init__(self) -> None:
+        if self.only is not None and self.nodes == ("dkron_needs_release_0_6",):  # 0.6.0 stores this with each filter.
+            msgspec.structs.force_setattr(self, "nodes", ())
 
 
 class Declined(msgspec.Struct, frozen=True, gc=False):

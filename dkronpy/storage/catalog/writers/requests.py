@@ -68,7 +68,7 @@ class LeaderRequestWriter(Writer):
         """Request a rerun, and return its id. Return None if another rerun may have come first since
         `guard_reruns`, so that two people or two clicks can't start the same work twice."""
         marker = Put(self._keys.dependency_marker, f"{record.at} {name}".encode())
-        nodes = record.origin.rerun_nodes
+        nodes = record.origin.nodes
         source = f"rerun of {record.rerun_of}" + (f" on {join_names(nodes)}" if nodes else "")
         return await self.trigger(name, lambda *_: record, guards=[guard], extra_operations=[marker], source=source)
 

@@ -10,7 +10,6 @@ from aiohttp.test_utils import TestClient, TestServer
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.model.runs.execution import (
-    NODE_FILTER_FENCE,
     ChainContext,
     Execution,
     ExecutionState,
@@ -109,7 +108,6 @@ async def test_no_node_stands_in_for_one_that_same_node_asks_for(node: ApiNode, 
         (ran(), {}, {"nodes": "a"}, 400, "a list"),
         (ran(), {}, {"nodes": []}, 400, "a list"),
         (ran(), {}, {"node": ["a"]}, 400, "nodes"),
-        (ran("", "missed", origin=TriggerOrigin(nodes=NODE_FILTER_FENCE)), {}, {}, 409, "lost which"),
         (ran(), {"shadow": True}, {}, 409, "shadow"),
         (ran(), {"executor": "external", "executor_config": {}}, {}, 409, "elsewhere"),
         (ran(state="running"), {}, {}, 409, "until it has ended"),

@@ -3,7 +3,7 @@
 import pytest
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.runs.execution import NODE_FILTER_FENCE, NodeFilter
+from dkronpy.core.model.runs.execution import NodeFilter
 from tests.integration.api.conftest import create, problem
 from tests.integration.api.jobs.test_stored_chains import apply, chain
 
@@ -30,7 +30,6 @@ async def test_the_choice_is_stored_shown_and_audited(node, api):
     response = await api.post(RUN, json={"nodes": ["web2", "away", "web2"], "tags": {"env": "live"}})
     run = (await response.json())["run"]["run_id"]
     assert stored_trigger(node).only == NodeFilter(("away", "web2"), {"env": "live"})
-    assert stored_trigger(node).nodes == NODE_FILTER_FENCE, "a leader of the last release must find no node"
     only = {"nodes": ["away", "web2"], "tags": {"env": "live"}}
     assert (await (await api.get(f"/v1/jobs/job1/runs/{run}")).json())["only"] == only
     assert [each["only"] for each in await (await api.get("/v1/triggers")).json()] == [only]

@@ -98,7 +98,7 @@ def test_two_trials_of_such_a_job_do_not_overlap() -> None:
 
 def test_a_trial_on_all_nodes_takes_turns_and_each_has_its_own_hour() -> None:
     scheduler = leader(NAME, job=msgspec.structs.replace(ALONE, rollout=Rollout()))
-    scheduler.inbox.triggers[0] = (NAME, NOW, TriggerRecord(NOW).narrowed(NodeFilter()))
+    scheduler.inbox.triggers[0] = (NAME, NOW, TriggerRecord(NOW, only=NodeFilter()))
     (first,) = step_after(scheduler, 0).dispatches
     scheduler.inbox.ended.append(ExecutionEnded(first.dispatch.key, ExecutionState.SUCCESS, NOW, NOW + 50 * MINUTE))
     (second,) = step_after(scheduler, 50 * MINUTE).dispatches
@@ -110,7 +110,7 @@ def test_a_trial_on_all_nodes_takes_turns_and_each_has_its_own_hour() -> None:
 def test_a_trial_on_named_nodes_waits_until_they_have_connected() -> None:
     scheduler = leader(NAME, job=ALONE)
     scheduler.nodes.spools = {}
-    scheduler.inbox.triggers[0] = (NAME, NOW, TriggerRecord(NOW).narrowed(NodeFilter(("y",))))
+    scheduler.inbox.triggers[0] = (NAME, NOW, TriggerRecord(NOW, only=NodeFilter(("y",))))
     assert not step_after(scheduler, 0).results
     scheduler.nodes.spools = {"y": "spool"}
     scheduler.inbox.inventories.append(("y", Inventory("spool", ())))
