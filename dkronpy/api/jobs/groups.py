@@ -127,7 +127,7 @@ class GroupRoutes(ContextResource, tag="groups"):
         waiting: dict[str, _Runs] = {}
         for execution in self._mirror.in_flight():
             run = (execution.job, execution.run_id)
-            if execution.holds_node_slots or (execution.awaits_slot and execution.reason == Reason.GROUP_FULL):
+            if execution.occupies_node_slots or (execution.awaits_slot and execution.reason == Reason.GROUP_FULL):
                 for name in execution.node_groups:
                     (waiting if execution.awaits_slot else holding).setdefault(name, {})[run] = execution
             if execution.concurrency_group:

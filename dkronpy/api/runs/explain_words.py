@@ -104,7 +104,7 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
     """Describe a run. `job` is its definition, if that is still known, and `pause` is the cluster's newest pause."""
     first = min(run, key=lambda execution: execution.attempt)
     if first.is_waiting:
-        until = f"It gives up on {show(first.not_before)}." if first.not_before else ""
+        until = f"It gives up on {show(first.deadline)}." if first.deadline else ""
         return VerdictText(FireVerdict.WAITING, f"it is waiting, because {_describe_reason(first, job, show)}", until)
     if not first.attempt and not first.state.may_have_run:
         verdict = FireVerdict.SKIPPED if first.state is ExecutionState.SKIPPED else FireVerdict.MISSED

@@ -228,7 +228,7 @@ class Leader:
             scheduler.load.waiting_outputs = self.sessions.check_output_backlogs()
             scheduler.load.observe(self._history.backlog, thread_busy_time())
             batch = self._plan(now)
-            if scheduler.load.held_by:  # Holding fires back is a decision too, which the alarm `behind` reports.
+            if scheduler.load.limited_by:  # Holding fires back is a decision too, which the alarm `behind` reports.
                 self._last_decision_at = clock()
             if batch is None:
                 wake_at = scheduler.wake_at(now)

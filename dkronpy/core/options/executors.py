@@ -92,7 +92,7 @@ def needs_variables(executor: str, config: Mapping[str, str]) -> bool:
     return executor != HTTP_DESCRIPTION.name or uses_variables(config)
 
 
-def needs_this_release(executor: str, config: Mapping[str, str]) -> bool:  # noqa: ARG001
+def needs_this_release(executor: str, config: Mapping[str, str]) -> bool:
     """Whether a leader or node of the last release would misread the options, and so must not run the job."""
     return False
 

@@ -24,8 +24,8 @@ from dkronpy.core.model.runs.execution import (
     Execution,
     ExecutionKey,
     ExecutionState,
-    Obstacle,
     Reason,
+    ReasonDetails,
     Trigger,
     TriggerOrigin,
 )
@@ -100,7 +100,7 @@ class Decision(msgspec.Struct, frozen=True):
     fire: TimeNs
     trigger: Trigger = Trigger.SCHEDULE
     reason: Reason | None = None
-    obstacle: Obstacle | None = None
+    obstacle: ReasonDetails | None = None
     run_id: int | None = None
     """The run's id. With None, it is the first unused number from `fire` on."""
     env: dict[str, str] = {}

@@ -1,4 +1,4 @@
-"""The hooks through which features take part in planning: alerts observe it, a standby holds it, traces name its runs.
+"""The hooks through which features join in planning: alerts observe it, a standby stops it, traces name its runs.
 
 These base classes do nothing. The planner calls them while it fills a batch (one commit), so what they write is
 committed together with its cause, or not at all. Like the planner, they do no I/O and read no clock."""
@@ -81,10 +81,10 @@ class RunTracing:
         return ""
 
 
-class SchedulingHold:
+class OtherCluster:
     """Suspends scheduling while another cluster is in charge of the jobs, and exchanges job states with it."""
 
-    active: bool = False
+    is_in_charge: bool = False
     """Whether the other cluster is in charge. This leader then only finishes the runs that it has."""
     backfills: Collection[str] = ()
     """The jobs whose backfills must wait in any case, because they still have runs on the other cluster."""
@@ -93,4 +93,4 @@ class SchedulingHold:
         """Add the results of runs that have ended on the other cluster, while the batch has room."""
 
     def finish(self, batch: Batch) -> None:
-        """Amend the step after all decisions."""
+        """Amend the batch after all decisions."""

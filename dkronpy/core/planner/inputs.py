@@ -37,7 +37,7 @@ def take_inputs(scheduler: SchedulerState, now: TimeNs) -> None:
         _reconcile_inventory(scheduler, *inbox.inventories.popleft())
     scheduler.begin_edits(now)
     scheduler.update_candidates()
-    scheduler.check_holds()
+    scheduler.check_gate_timers()
 
 
 def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Inventory) -> None:
@@ -57,7 +57,7 @@ def _reconcile_inventory(scheduler: SchedulerState, node: str, inventory: Invent
         key = execution.key
         if execution.node != node or key in known:
             continue
-        if execution.spool and execution.spool != inventory.spool:
+        if execution.was_sent and execution.spool != inventory.spool:
             error = "the node came back with another spool: whether the execution ended is unknown"
             scheduler.inbox.lost.append((key, error))
         elif execution.state is ExecutionState.RUNNING:

@@ -7,7 +7,6 @@ If only some of its nodes are away, a run starts on the others. Each absent node
 just as long, so that every node has an outcome."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,17 +17,17 @@ from dkronpy.core.model.runs.execution import (
     CATCH_UP_REASONS,
     Execution,
     ExecutionState,
-    Obstacle,
     Reason,
+    ReasonDetails,
     SlotLimits,
     Trigger,
     parse_execution_id,
 )
-from dkronpy.core.model.runs.explanation import describe_obstacle
 from dkronpy.core.planner.placement.targeting import UNIVERSAL_EXECUTORS, CandidateNodes, node_count
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN, max_executions_for
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, catchup_window, next_fire
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
@@ -43,53 +42,24 @@ _MAX_NODES_WITHOUT_SIZE_CHECK: Final = 50
 _MAX_LISTED_NODES: Final = 5
 
 
-@dataclass(frozen=True, slots=True)
-class Blocker:
-    """The reason why a run can't start now. `detail` is plain text if no program needs to read it. `absent_nodes` are
-    matching nodes that are unavailable but may come back."""
-
-    reason: Reason
-    detail: Obstacle | str | None = None
-    absent_nodes: Sequence[str] = ()
-
-    def apply_to(
-        self, run: Execution, state: ExecutionState, *, not_before: TimeNs = 0, finished: TimeNs | None = None
-    ) -> Execution:
-        """Return a copy of the run's record with the given state and this reason."""
-        obstacle = None
-        error = self.detail or ""
-        if isinstance(error, Obstacle):
-            obstacle = error
-            error = describe_obstacle(error)
-        return replace(
-            run,
-            state=state,
-            reason=self.reason,
-            error=error,
-            obstacle=obstacle,
-            not_before=not_before,
-            finished=finished,
-        )
-
-
-def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
+def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], WhyNot | None]:
     """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size.
     A rerun needs all of its `required_nodes`. Other runs start on those that are there."""
     try:
         matches = scheduler.nodes.candidates.for_job(job, run.only if run else None)
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
-        return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
+        return [], WhyNot(Reason.NO_TARGET, f"tags: {error}")
     if run is not None and (wanted := required_nodes(scheduler, job, run)):
         unfit: list[str] = sorted(set(wanted).difference(matches.alive, dict(matches.absent)))
         away = [node for node in wanted if node not in matches.in_session and node not in unfit]
         needs_all = run.origin is not None and bool(run.origin.nodes)
         if len(unfit) == len(wanted) or (unfit and needs_all):
             detail = f"{join_names_with_verb(unfit, 'has', 'have')} left, or can no longer run the job"
-            return [], Blocker(Reason.NO_TARGET, detail)
+            return [], WhyNot(Reason.NO_TARGET, detail)
         nodes = [node for node in wanted if node in matches.in_session]
         if away and (needs_all or not nodes):
-            return [], Blocker(Reason.NO_TARGET, absent_nodes=away)
+            return [], WhyNot(Reason.NO_TARGET, absent_nodes=away)
     elif matches.has_choice:
         avoided = scheduler.nodes.deprioritized(job.name, scheduler.now) | scheduler.load.busy_nodes
         if job.concurrency_groups and (groups := scheduler.queue.node_groups(job)):
@@ -99,12 +69,12 @@ def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None
         nodes = matches.pick(scheduler.rng)
     if not nodes:
         away = matches.absent_labels or unknown_last_node(scheduler.state(job.name), scheduler.nodes.candidates)
-        return [], Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing), away)
+        return [], WhyNot(Reason.NO_TARGET, executor_obstacle(job, matches.refusing), away)
     if len(nodes) > (max_nodes := _max_nodes(scheduler, job, run, nodes)):
         detail = f"{len(nodes)} nodes match; a run can have at most {max_nodes}"
         if max_nodes < MAX_EXECUTIONS_PER_RUN:
             detail += " with such long variables and names"
-        return [], Blocker(Reason.TOO_MANY_TARGETS, detail)
+        return [], WhyNot(Reason.TOO_MANY_TARGETS, detail)
     return nodes, None
 
 
@@ -155,7 +125,7 @@ def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picke
     return absent[: max(room, 0)]
 
 
-def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
+def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> ReasonDetails | None:
     """Return the obstacle for a job that nodes refuse or whose executor they may lack. `refusing` has (node, reason)
     pairs. Return None if only the job's tags can be the cause."""
     if job.executor in UNIVERSAL_EXECUTORS and not refusing:
@@ -165,7 +135,7 @@ def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle
         by_reason.setdefault(reason, []).append(node)
     phrases = [f"on {_join_names(nodes)}, {reason}" for reason, nodes in by_reason.items()]
     refusals = "; ".join(phrases[:_MAX_LISTED_NODES])
-    return Obstacle(executor=job.executor, tagged=bool(job.tags), refusals=refusals)
+    return ReasonDetails(executor=job.executor, tagged=bool(job.tags), refusals=refusals)
 
 
 def unknown_last_node(state: JobState, candidates: CandidateNodes) -> Sequence[str]:
@@ -177,7 +147,7 @@ def unknown_last_node(state: JobState, candidates: CandidateNodes) -> Sequence[s
 
 
 def node_wait_deadline(
-    scheduler: SchedulerState, job: Job, missing: Blocker, run: Execution, now: TimeNs, *, since: TimeNs
+    scheduler: SchedulerState, job: Job, missing: WhyNot, run: Execution, now: TimeNs, *, since: TimeNs
 ) -> TimeNs:
     """Return until when a run that was due at `since` waits for a node. It doesn't wait if that time has come."""
     if job.wait_for_target or not missing.absent_nodes:
@@ -230,7 +200,7 @@ def _scheduled_root(scheduler: SchedulerState, job: Job, run: Execution) -> Job 
 def unsent_deadline(scheduler: SchedulerState, job: Job, execution: Execution) -> TimeNs:
     """Return until when an unsent execution waits for its node. It must not keep the job's next fire from starting on
     the other nodes."""
-    since = execution.due if _is_timed_by_fire(execution) else execution.not_before or execution.decided
+    since = execution.due if _is_timed_by_fire(execution) else execution.released_at
     until = since + _node_wait_of(scheduler, job, execution)
     if job.may_overlap and job.catchup.policy is not CatchupPolicy.LATEST:
         return until
@@ -255,7 +225,7 @@ def is_dispatch_expired(scheduler: SchedulerState, job: Job, execution: Executio
     window = max(catchup_window(job, scheduler.schedule(job), execution.fire), ON_TIME_TOLERANCE_NS)
     resendable = job.wait_for_target or min(window, MIN_DEFAULT_WINDOW_NS)
     is_in_window = not job.wait_for_target and now <= execution.due + window
-    return not is_in_window and now > (execution.not_before or execution.decided) + resendable
+    return not is_in_window and now > execution.released_at + resendable
 
 
 def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
@@ -264,8 +234,10 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
     job = scheduler.job_of(execution)
     if job is None or execution.state is not ExecutionState.DISPATCHED or execution.key in scheduler.kills:
         return False
-    is_held = execution.is_unsent and execution.attempt == 1
-    if not is_held and (execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY)):
+    is_first_unsent = execution.is_unsent and execution.attempt == 1
+    if not is_first_unsent and (
+        execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY)
+    ):
         return False
     try:
         matches = scheduler.nodes.candidates.for_job(job, execution.only)
@@ -273,7 +245,7 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
         return False
     if execution.node in matches.in_session:  # The candidates have not been updated since the node left.
         return True
-    if is_held:
+    if is_first_unsent:
         return execution.node in matches.awaited and scheduler.now < unsent_deadline(scheduler, job, execution)
     until = execution.fire + _node_wait_of(scheduler, job, execution)
     return scheduler.now < until and not matches.in_session and (execution.node, "") in matches.absent
@@ -281,24 +253,24 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
 
 def contact_limit(scheduler: SchedulerState, execution: Execution, lost_after: DurationNs) -> DurationNs:
     """Return how long an execution's node may be out of contact before the execution is lost."""
-    holds_rollout_slot = execution.limits is not None and execution.limits.at_once and execution.spool
-    is_awaited = holds_rollout_slot and execution.key not in scheduler.kills
+    has_rollout_slot = execution.limits is not None and execution.limits.at_once and execution.was_sent
+    is_awaited = has_rollout_slot and execution.key not in scheduler.kills
     return max(lost_after, ROLLOUT_LOST_AFTER_NS) if is_awaited else lost_after
 
 
-def waiting_placeholder(run: Execution, missing: Blocker, until: TimeNs) -> Execution:
+def waiting_placeholder(run: Execution, missing: WhyNot, until: TimeNs) -> Execution:
     """Return the placeholder of a run that waits for a node."""
     if missing.absent_nodes:
-        missing = Blocker(missing.reason, f"{join_names_with_verb(missing.absent_nodes, 'is', 'are')} away")
+        missing = WhyNot(missing.reason, f"{join_names_with_verb(missing.absent_nodes, 'is', 'are')} away")
     return missing.apply_to(run, ExecutionState.QUEUED, not_before=until)
 
 
-def give_up_waiting(run: Execution, job: Job, missing: Blocker, now: TimeNs) -> Execution:
+def give_up_waiting(run: Execution, job: Job, missing: WhyNot, now: TimeNs) -> Execution:
     """Return the record of a run that got no node in time."""
     if not missing.absent_nodes:
         return missing.apply_to(run, ExecutionState.SKIPPED, finished=now)
     reason = Reason.NOT_WANTED if _forbids_late_start(job, run.trigger) else missing.reason
-    away = Blocker(reason, f"{join_names_with_verb(missing.absent_nodes, 'was', 'were')} away")
+    away = WhyNot(reason, f"{join_names_with_verb(missing.absent_nodes, 'was', 'were')} away")
     return away.apply_to(run, ExecutionState.MISSED, finished=now)
 
 

@@ -50,8 +50,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Batch | No
     small_runs_only = scheduler.last_batch_was_full
     scheduler.last_batch_was_full = not small_runs_only and not batch.has_room(Cost.RESULT)
     _start_due_work(scheduler, batch, now, max_changes)
-    scheduler.hold.finish(batch)  # This is last, because it must see every changed job state.
-    is_heartbeat_due = scheduler.load.held_by and now - scheduler.last_batch_at >= HEARTBEAT_INTERVAL_NS
+    scheduler.other_cluster.finish(batch)  # This is last, because it must see every changed job state.
+    is_heartbeat_due = scheduler.load.limited_by and now - scheduler.last_batch_at >= HEARTBEAT_INTERVAL_NS
     if batch.is_empty and not is_heartbeat_due:
         # Large runs may have been left out, so an empty batch doesn't yet mean that there is nothing to do.
         return plan(scheduler, now, max_changes) if small_runs_only else None
@@ -92,7 +92,7 @@ def _check_waiting_runs(scheduler: SchedulerState, batch: Batch, now: TimeNs) ->
     fill_slots(scheduler, batch, now)
     resend_dispatches(scheduler, batch, now)
     start_queued(scheduler, batch, now)
-    scheduler.hold.plan(batch, now)
+    scheduler.other_cluster.plan(batch, now)
     check_backfills(scheduler, batch, now)
 
 

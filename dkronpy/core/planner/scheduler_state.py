@@ -17,18 +17,18 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Backfill, ConcurrencyGroup, ImportedRuns, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
-from dkronpy.core.planner.admission.control import AdmissionControl, Verdict
+from dkronpy.core.planner.admission.control import Admission, AdmissionControl
 from dkronpy.core.planner.admission.fair_queue import FairQueue, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.planner.admission.shares import destination_of
 from dkronpy.core.planner.batch import Inbox
-from dkronpy.core.planner.hooks import PlanObserver, RunTracing, SchedulingHold
+from dkronpy.core.planner.hooks import OtherCluster, PlanObserver, RunTracing
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.nodes import PlannerNodes
 from dkronpy.core.planner.placement.roster import NodeRoster
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.state.definitions import JobDefinitions
-from dkronpy.core.planner.state.holds import HoldTimers
+from dkronpy.core.planner.state.gate_timers import GateTimers
 from dkronpy.core.planner.state.host_reports import HostReportTable
 from dkronpy.core.planner.state.kills import KillTable
 from dkronpy.core.planner.state.purges import PurgeTable
@@ -61,7 +61,7 @@ def _first_copy(position: DigestPosition) -> DigestPosition:
 class SchedulerState(JobDefinitions):
     """The jobs, their states and the runs in flight. The leader updates the `nodes` before each plan, and `pause`,
     `env`, `exclusions` and the queue's limits when they change. Everything else goes through the `inbox`. It sets
-    `compiling` before the loading, and features set `observer`, `hold` and `tracing` after it."""
+    `compiling` before the loading, and features set `observer`, `other_cluster` and `tracing` after it."""
 
     def __init__(
         self,
@@ -78,7 +78,7 @@ class SchedulerState(JobDefinitions):
         super().__init__(snapshot.cursor, snapshot.states, now)
         self.inbox = Inbox()
         self.observer = PlanObserver()
-        self.hold = SchedulingHold()
+        self.other_cluster = OtherCluster()
         self.tracing = RunTracing()
         self.suspended_jobs: set[str] = set()
         """Enabled jobs that look disabled because another cluster schedules them. Their queued runs still start."""
@@ -92,7 +92,7 @@ class SchedulerState(JobDefinitions):
         self.nodes = PlannerNodes(NodeLimitsRegistry(snapshot.node_limits, now), NodeRoster(snapshot.roster))
         self.queue = RunQueue(snapshot.group_limits, snapshot.per_node_groups)
         self.runs = RunTable(self.queue)
-        self.holds = HoldTimers()
+        self.gate_timers = GateTimers()
         self.fair_queue = FairQueue()
         self.load = Load(self.inbox, self.runs.execution)
         self.admission = AdmissionControl(self.load, self.runs.destinations, self.runs.waiting_dependents)
@@ -187,7 +187,7 @@ class SchedulerState(JobDefinitions):
         nodes = ticket.execution.node if ticket.work is Work.RETRY else (*job.tags.items(), job.every_node)
         return Flow(rank, ticket.work, nodes)
 
-    def admit(self, job: Job, borrowed: Rank | None = None) -> Verdict | Bottleneck:
+    def admit(self, job: Job, borrowed: Rank | None = None) -> Admission | Bottleneck:
         return self.admission.admit(job, self.nodes.candidates, self.rank(job), borrowed)
 
     def await_backlog(self, name: str) -> None:
@@ -234,7 +234,7 @@ class SchedulerState(JobDefinitions):
         if self.runs.slots.runs_to_check or self.runs.slots.lines_to_check:
             return now
         times = [self.fair_queue.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
-        times += (self.holds.next_time, *map(self.next_edit_time, self.upcoming_edits))
+        times += (self.gate_timers.next_time, *map(self.next_edit_time, self.upcoming_edits))
         timers = (self.runs.retries, self.reports.checks, self.queue.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
@@ -257,9 +257,9 @@ class SchedulerState(JobDefinitions):
             if execution.attempt == 1 and execution.node in changed and execution.is_unsent:
                 self.inbox.resend[execution.key] = None
 
-    def check_holds(self) -> None:
+    def check_gate_timers(self) -> None:
         """Have the gate asked again about what it holds back, if its answer may have changed."""
-        for key in self.holds.take_due(self.now, (self.pause, self.exclusions)):
+        for key in self.gate_timers.take_due(self.now, (self.pause, self.exclusions)):
             if key.attempt:
                 self.enqueue(Ticket.for_retry(key))
             else:

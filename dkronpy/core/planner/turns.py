@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from dkronpy.core.planner.admission.control import Verdict
+from dkronpy.core.planner.admission.control import Admission
 from dkronpy.core.planner.admission.fair_queue import URGENT, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import NODE_QUEUE_NS, Bottleneck
 from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Cost
@@ -35,36 +35,36 @@ def take_turns(scheduler: SchedulerState, batch: Batch) -> None:
     queue.open_flows()
     fires = DueFires(scheduler, batch)
     has_all_fires = fires.enqueue()
-    held_by = _serve(scheduler, batch, fires)
+    limited_by = _serve(scheduler, batch, fires)
     # Backlogs and backfills are late by nature, so they don't make the cluster count as behind.
     is_late = any(queue.sizes[work] for work in (Work.TRIGGER, Work.RETRY, Work.QUEUED_RUN))
     has_leftovers = is_late or scheduler.timeline.is_due(scheduler.now)
-    scheduler.load.finish_batch(has_leftovers=has_leftovers, held_by=held_by if has_all_fires else None)
+    scheduler.load.finish_batch(has_leftovers=has_leftovers, limited_by=limited_by if has_all_fires else None)
 
 
 def _serve(scheduler: SchedulerState, batch: Batch, fires: DueFires) -> Bottleneck | None:
     """Return what the remaining tickets wait for, or None if the next batch can go on at once."""
     queue = scheduler.fair_queue
-    held_by = None
+    limited_by = None
     turns = 0
     while (turn := queue.peek()) is not None:
         if turns == MAX_TICKETS_PER_BATCH or not batch.has_room(Cost.RESULT) or fires.ends_batch:
             return None
         flow, ticket, rank = turn
-        verdict = _admit_ticket(scheduler, ticket, rank)
-        if verdict is Bottleneck.NODES and _is_passed_over(scheduler, flow, ticket):
-            verdict = _admit_ticket(scheduler, ticket, URGENT)
-        if isinstance(verdict, Bottleneck):
+        admission = _admit_ticket(scheduler, ticket, rank)
+        if admission is Bottleneck.NODES and _is_passed_over(scheduler, flow, ticket):
+            admission = _admit_ticket(scheduler, ticket, URGENT)
+        if isinstance(admission, Bottleneck):
             if (current := scheduler.flow_of(ticket)) == flow:
                 queue.close(flow)
-                held_by = held_by or verdict
+                limited_by = limited_by or admission
             else:  # The others in this flow don't wait for the same: it is shared, or the job has been edited.
                 turns += 1
                 queue.push(current, ticket, queue.pop(flow, scheduler.now))
             continue
         turns += 1
         since = queue.pop(flow, scheduler.now)
-        may_run = verdict is Verdict.ADMITTED
+        may_run = admission is Admission.ADMITTED
         if ticket.work is Work.FIRE:
             is_done = fires.decide(ticket, may_run=may_run)
         else:
@@ -72,7 +72,7 @@ def _serve(scheduler: SchedulerState, batch: Batch, fires: DueFires) -> Bottlene
         if not is_done:
             queue.defer(ticket, since, scheduler.now)
         fires.enqueue_next()
-    return held_by or (Bottleneck.NODES if queue.deferred else None)
+    return limited_by or (Bottleneck.NODES if queue.deferred else None)
 
 
 def _is_passed_over(scheduler: SchedulerState, flow: Flow, ticket: Ticket) -> bool:
@@ -84,14 +84,14 @@ def _is_passed_over(scheduler: SchedulerState, flow: Flow, ticket: Ticket) -> bo
     return job is not None and scheduler.nodes.candidates.for_job(job).limit > 1
 
 
-def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Verdict | Bottleneck:
+def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Admission | Bottleneck:
     job = scheduler.known_job(ticket.job)
     if job is None:
-        return Verdict.ADMITTED  # It was deleted, so nothing will run.
+        return Admission.ADMITTED  # It was deleted, so nothing will run.
     if ticket.work is not Work.RETRY:
         return scheduler.admit(job, rank)
     # A retry's run is in flight already. If its node is absent, it must count as dispatched, so that it can be lost.
     _job, _group, _attempt, node = ticket.execution
     return (
         node in scheduler.nodes.spools and scheduler.load.find_bottleneck([node], 1, rank.importance)
-    ) or Verdict.ADMITTED
+    ) or Admission.ADMITTED

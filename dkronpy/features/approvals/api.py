@@ -171,7 +171,7 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
         if (needed := self._mirror.chains.find_approval(job, run)) is None or needed.revision != run.approval.revision:
             return None
         is_answered = self._mirror.get(ANSWERS, (run.job, run.run_id)) is not None
-        return None if is_answered or run.not_before <= self._now() else job
+        return None if is_answered or run.deadline <= self._now() else job
 
     def _describe(self, request: Request, job: Job, run: Execution) -> ApprovalSchema:
         needed = self._mirror.chains.find_approval(job, run)
@@ -188,7 +188,7 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
             role=" and ".join(roles),
             may_answer=bool(roles) and all(may_approve(caller(request).access, job, role) for role in roles),
             scheduled_time=format_rfc3339(run.scheduled_time),
-            expires_at=format_rfc3339(run.not_before),
+            expires_at=format_rfc3339(run.deadline),
             trigger=run.trigger,
             triggered_by=origin.by,
             trigger_description=origin.description,

@@ -57,7 +57,7 @@ class RecordedRun:
         self.decided = first.decided
         ends = (min(end_time(each) or END_OF_TIME_NS, when_lost(each) or END_OF_TIME_NS) for each in self.executions)
         self.ended = max(ends)
-        self.left_queue = (first.not_before or first.decided) if first.attempt else self.ended
+        self.left_queue = first.released_at if first.attempt else self.ended
         self.surely_started = self.left_queue
         """Later than `left_queue` if the run started late without a recorded wait. Release 0.1.0 records none."""
         if first.attempt and not first.not_before:

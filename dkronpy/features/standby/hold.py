@@ -14,7 +14,7 @@ from dkronpy.core.model.outage import OutageKind
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.chains.matching import MAX_WAITING_RUNS_PER_PARENT
 from dkronpy.core.planner.chains.parent_runs import fit_into_record
-from dkronpy.core.planner.hooks import SchedulingHold
+from dkronpy.core.planner.hooks import OtherCluster
 from dkronpy.core.planner.results.counters import add_counter_difference
 from dkronpy.core.planner.results.dependents import trigger_dependent
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -39,11 +39,11 @@ class PeerUpdates:
     """The leftovers that the standby has sent."""
 
 
-class StandbyHold(SchedulingHold):
-    """The planner's hook for a pair of clusters. `active` means that scheduling is held: this is the standby."""
+class PairedCluster(OtherCluster):
+    """The planner's hook for a pair of clusters. If the other `is_in_charge`, this is the standby."""
 
-    def __init__(self, scheduler: SchedulerState, updates: PeerUpdates, *, active: bool) -> None:
-        self.active = active
+    def __init__(self, scheduler: SchedulerState, updates: PeerUpdates, *, is_in_charge: bool) -> None:
+        self.is_in_charge = is_in_charge
         self._scheduler = scheduler
         self._peer_updates = updates
         self._own_leftovers = [name for name, state in scheduler.states.notable().items() if state.leftovers]
@@ -51,7 +51,7 @@ class StandbyHold(SchedulingHold):
 
     def plan(self, batch: Batch, now: TimeNs) -> None:
         """Merge leftovers: first this cluster's own, from when it was the standby, and then the other cluster's."""
-        if self.active:
+        if self.is_in_charge:
             return
         scheduler = self._scheduler
         while self._own_leftovers and batch.has_room(Cost.RECORD + MAX_WAITING_RUNS_PER_PARENT):
@@ -63,7 +63,7 @@ class StandbyHold(SchedulingHold):
             _merge_leftovers(scheduler, batch, *self._peer_updates.leftovers.popitem(), now)
 
     def finish(self, batch: Batch) -> None:
-        if self.active:
+        if self.is_in_charge:
             _finish_standby_batch(self._scheduler, batch, self._peer_updates.states)
 
 

@@ -12,7 +12,7 @@ from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.resources import FireSuspension, LeaderResources
 from dkronpy.core.model.records import Cursor, Epoch
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.features.standby.hold import PeerUpdates, StandbyHold
+from dkronpy.features.standby.hold import PairedCluster, PeerUpdates
 from dkronpy.features.standby.kinds import PAIRING
 from dkronpy.features.standby.store import is_dormant, pairing_of
 from dkronpy.storage.catalog.keys import encode
@@ -37,19 +37,19 @@ class StandbyHolder(FireSuspension):
         await self._determine_role()
 
     def attach(self, scheduler: SchedulerState, *, fires_suspended: bool) -> None:
-        scheduler.hold = StandbyHold(scheduler, self._peer_updates, active=fires_suspended)
+        scheduler.other_cluster = PairedCluster(scheduler, self._peer_updates, is_in_charge=fires_suspended)
         self.on_store_change(scheduler, ())
 
     def on_store_change(self, scheduler: SchedulerState, changes: Sequence[RecordChange]) -> bool:
         pairing = pairing_of(self._mirror)
-        scheduler.hold.backfills = () if pairing is None else pairing.value.backfilling
+        scheduler.other_cluster.backfills = () if pairing is None else pairing.value.backfilling
         return pairing is not None and pairing.value.pending and any(change.kind == PAIRING.name for change in changes)
 
     def is_transition_due(self, scheduler: SchedulerState) -> bool:
         """Return whether the role has changed, and the leader has finished the work of the old role."""
         if (pairing := pairing_of(self._mirror)) is None or not pairing.value.pending:
             return False
-        copying = scheduler.hold.active and self._peer_updates.states
+        copying = scheduler.other_cluster.is_in_charge and self._peer_updates.states
         return not (scheduler.backlogs or scheduler.upcoming_edits or scheduler.inbox.edits or copying)
 
     async def apply_transition(self, resources: LeaderResources, epoch: Versioned[Epoch]) -> None:

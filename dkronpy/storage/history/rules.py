@@ -11,7 +11,7 @@ from functools import lru_cache
 import msgspec
 
 from dkronpy.core.model.runs.cut_output import head_bytes
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ReasonDetails
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs
 from dkronpy.storage.history.contract import DayCount, ExecutionQuery, PagePosition, RetentionPolicy
@@ -155,12 +155,12 @@ def merge_records(older: Execution, newer: Execution) -> Execution | None:
     )
 
 
-def _merge_obstacles(older: Execution, newer: Execution) -> Obstacle | None:
+def _merge_obstacles(older: Execution, newer: Execution) -> ReasonDetails | None:
     """Return the details that hold for all fires of both records."""
     if otherwise := _shadow_skip_reason(older):
-        return Obstacle(otherwise=otherwise)
+        return ReasonDetails(otherwise=otherwise)
     if older.obstacle and newer.obstacle and older.obstacle.behind and newer.obstacle.behind:
-        return Obstacle(behind=newer.obstacle.behind)
+        return ReasonDetails(behind=newer.obstacle.behind)
     return None
 
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from dkronpy.core.model.calendar import Blackout, Calendar
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Job, ScheduleEntry
-from dkronpy.core.model.runs.execution import ExecutionState, Obstacle, Reason
+from dkronpy.core.model.runs.execution import ExecutionState, Reason, ReasonDetails
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import compile_schedule, next_fire
 from dkronpy.core.values.units import SECOND
@@ -75,7 +75,7 @@ def test_every_fire_follows_the_calendar_of_its_time(changes, outage, policy, se
             time = next_fire(JOB, schedule, time)
         assert count == execution.count
         if execution.reason == Reason.EXCLUDED:
-            assert execution.obstacle in (Obstacle(calendar="c"), Obstacle(blackout=True))
+            assert execution.obstacle in (ReasonDetails(calendar="c"), ReasonDetails(blackout=True))
         if execution.state.may_have_run:
             assert execution.env == ({"X": "1"} if execution.fire % (2 * SECOND) == 0 else {})
     assert decided == fires

@@ -8,7 +8,7 @@ import pytest
 from dkronpy.core.model.job import Catchup, CatchupPolicy, Concurrency, Job, RetryPolicy, RetryTarget
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, ReasonDetails
 from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE
 from dkronpy.core.planner.plan import plan
@@ -239,7 +239,7 @@ def test_runs_go_where_their_executor_is() -> None:
     world.advance(5 * SECOND)
     found = outcomes(world, gone, world.now - SECOND)
     assert {(e.state, e.reason, e.obstacle) for e in found} == {
-        (ExecutionState.SKIPPED, Reason.NO_TARGET, Obstacle(executor="docker", tagged=True))
+        (ExecutionState.SKIPPED, Reason.NO_TARGET, ReasonDetails(executor="docker", tagged=True))
     }
 
 

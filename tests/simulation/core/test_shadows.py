@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Catchup, Concurrency, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, ReasonDetails, Trigger
 from tests.conftest import seeds
 from tests.simulation.core.test_backfills import done, wanted
 from tests.simulation.core.test_scheduling import check, quiet, run
@@ -65,10 +65,13 @@ def test_the_record_says_where_it_would_have_run_or_why_not() -> None:
     world.pause(True)
     world.run(MINUTE)
     normal, paused = records(world, "both")
-    assert (normal.obstacle, paused.obstacle) == (Obstacle(nodes=("n1", "n2")), Obstacle(otherwise=Reason.PAUSED))
+    assert (normal.obstacle, paused.obstacle) == (
+        ReasonDetails(nodes=("n1", "n2")),
+        ReasonDetails(otherwise=Reason.PAUSED),
+    )
     assert "n1, n2" in normal.error
     assert "paused" in paused.error
-    assert records(world, "nowhere")[0].obstacle == Obstacle(otherwise=Reason.NO_TARGET)
+    assert records(world, "nowhere")[0].obstacle == ReasonDetails(otherwise=Reason.NO_TARGET)
     assert (records(world, "far")[0].reason, records(world, "far")[0].error) == (Reason.SHADOW, "")
     world.run(10 * MINUTE, tick=10 * SECOND)
     assert world.said() == []
@@ -81,7 +84,7 @@ def test_fires_that_no_leader_decided_in_time_alert_nobody() -> None:
     world.crash()
     world.advance(10 * MINUTE, MINUTE)
     world.run(5 * MINUTE, tick=10 * SECOND)
-    assert Obstacle(otherwise=Reason.OUTSIDE_WINDOW) in {record.obstacle for record in records(world, "sync")}
+    assert ReasonDetails(otherwise=Reason.OUTSIDE_WINDOW) in {record.obstacle for record in records(world, "sync")}
     assert (world.said(), world.store.states["sync"].missed_count) == ([], 0)
 
 
@@ -186,4 +189,4 @@ def test_a_node_that_a_new_leader_has_not_reached_yet_is_not_missing() -> None:
     world.settle()
     world.scheduler.nodes.spools.clear()
     world.run(MINUTE + SECOND)
-    assert [record.obstacle for record in records(world, "a")] == [Obstacle(nodes=("n1",))]
+    assert [record.obstacle for record in records(world, "a")] == [ReasonDetails(nodes=("n1",))]

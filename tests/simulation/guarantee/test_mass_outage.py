@@ -191,12 +191,12 @@ def test_many_alarms_do_not_crowd_the_jobs_out_of_a_message(monkeypatch) -> None
     assert pages == [(alarms[:12], 0), (alarms[12:], 0), (jobs[:12], 18)]
 
 
-@pytest.mark.parametrize("held_by", ["threshold", "silence"])
-def test_a_flood_hides_no_outage_that_ends_soon_after_its_message_is_due(held_by) -> None:
+@pytest.mark.parametrize("limited_by", ["threshold", "silence"])
+def test_a_flood_hides_no_outage_that_ends_soon_after_its_message_is_due(limited_by) -> None:
     world = Watched()
-    notify = parse_document(NotifySettings, {"after": "2m"} if held_by == "threshold" else {})
+    notify = parse_document(NotifySettings, {"after": "2m"} if limited_by == "threshold" else {})
     world.put(Job("job", schedule="*/5 * * * * *", notify=notify))
-    if held_by == "silence":
+    if limited_by == "silence":
         world.silence(jobs=("job",), until=world.now + 2 * MINUTE)
     world.duration, world.fail_rate = 0, 1.0
     world.run(110 * SECOND)

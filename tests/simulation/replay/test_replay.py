@@ -110,11 +110,11 @@ CHANGES: dict[str, tuple[DecisionTopic, tuple[object, str, Any]]] = {
     "catch-up": (DecisionTopic.OUTCOME, with_job(exclusions, "too_late_reason", 0, setting(catchup=Catchup(HOUR)))),
     "overlap allowed": (
         DecisionTopic.OUTCOME,
-        with_job(decisions, "find_blocker", 1, swapping(Concurrency.FORBID, Concurrency.ALLOW)),
+        with_job(decisions, "find_wait", 1, swapping(Concurrency.FORBID, Concurrency.ALLOW)),
     ),
     "overlap forbidden": (
         DecisionTopic.OUTCOME,
-        with_job(decisions, "find_blocker", 1, swapping(Concurrency.ALLOW, Concurrency.FORBID)),
+        with_job(decisions, "find_wait", 1, swapping(Concurrency.ALLOW, Concurrency.FORBID)),
     ),
     "a longer queue": (
         DecisionTopic.OUTCOME,

@@ -13,7 +13,7 @@ from dkronpy.api.base.job_json import JobJsonCache
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import ExecutionStatus
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Obstacle, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, ReasonDetails, Trigger
 from dkronpy.core.values.units import SECOND
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
@@ -56,7 +56,7 @@ async def test_the_log_has_runs_in_flight_waiting_ones_and_those_to_come(
         places = {"decided": before, "started": before, "concurrency_group": "db"}
         await node.fly(Execution("often", NOW - number, 1, f"n{number}", ExecutionState.RUNNING, **places))
     await node.fly(Execution("by-hand", NOW - 3, 1, "n1", decided=NOW))
-    full = {"reason": Reason.GROUP_FULL, "obstacle": Obstacle(full_groups=("db",))}
+    full = {"reason": Reason.GROUP_FULL, "obstacle": ReasonDetails(full_groups=("db",))}
     await node.fly(Execution("hourly", NOW - 4, state=ExecutionState.QUEUED, decided=before, **full))
     await node.fly(Execution("hourly", NOW - 5, 2, "n3", ExecutionState.QUEUED, decided=NOW, not_before=NOW + SECOND))
     later = TriggerRecord(NOW + 5 * SECOND, Trigger.FILE, asked=NOW)

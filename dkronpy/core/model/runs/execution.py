@@ -306,7 +306,7 @@ CATCH_UP_REASONS: Final = frozenset({Reason.NO_TARGET, Reason.PAUSED, Reason.EXC
 """A run that has waited for one of these reasons is late, like one after an outage."""
 
 
-class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class ReasonDetails(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The details of why a run waits or did not take place. Only the fields for one cause are set. Other runs are
     identified by their `Execution.run_id`."""
 
@@ -430,7 +430,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     decided: TimeNs = 0
     """When the leader created this record."""
     not_before: TimeNs = 0
-    """When a retry or a run that has waited is dispatched. A run that still waits for a node gives up then."""
+    """Holds the `deadline` of a run that waits, and after that `released_at`."""
     waited_for: str = ""
     """For a run that had to wait between `decided` and `not_before`: the last reason for that."""
     started: TimeNs | None = None
@@ -473,7 +473,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The id that the host gave to an external run. `node` then names the host, which need not be a member."""
     makes_up_for: int = 0
     """If an external run was reported late, the `run_id` of the missed fire that it replaces in the history."""
-    obstacle: Obstacle | None = None
+    obstacle: ReasonDetails | None = None
     """The details of its `reason`, which `error` has in words. Releases up to 0.2.0 only write the words."""
     output_marks: bytes = b""
     """When the lines of its output were written, as encoded `OutputMarks`. Empty if that is unknown."""
@@ -621,6 +621,21 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.error.startswith(RECALLED_ERROR)
 
     @property
+    def deadline(self) -> TimeNs:
+        """When a run that `is_waiting` gives up, or 0 if it waits without a limit."""
+        return self.not_before
+
+    @property
+    def released_at(self) -> TimeNs:
+        """When an attempt may be dispatched: after a retry's delay, after its run's wait, or else at once."""
+        return self.not_before or self.decided
+
+    @property
+    def was_sent(self) -> bool:
+        """Whether the leader has sent the dispatch to the node."""
+        return bool(self.spool)
+
+    @property
     def is_unsent(self) -> bool:
         """Whether the dispatch has yet to be sent, because the node was not connected when the leader chose it."""
         return self.state is ExecutionState.DISPATCHED and not self.spool
@@ -649,9 +664,9 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return is_queued and self.reason in (Reason.ROLLOUT, Reason.GROUP_FULL)
 
     @property
-    def holds_node_slots(self) -> bool:
+    def occupies_node_slots(self) -> bool:
         """Whether it counts in its `node_groups`. A retry keeps the slots, unless it goes to another node."""
-        return not self.state.is_final and bool(self.spool or (self.attempt > 1 and not self.retry_of))
+        return not self.state.is_final and (self.was_sent or (self.attempt > 1 and not self.retry_of))
 
     @property
     def node_groups(self) -> tuple[str, ...]:
@@ -660,7 +675,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_held(self) -> bool:
         """Whether this is the placeholder of a run that a pause or an exclusion has held back, within its window."""
-        return self.reason in (Reason.PAUSED, Reason.EXCLUDED) and self.not_before > 0 and self.is_waiting
+        return self.reason in (Reason.PAUSED, Reason.EXCLUDED) and self.deadline > 0 and self.is_waiting
 
     @property
     def takes_turn(self) -> bool:

@@ -4,7 +4,7 @@ import signal
 from collections.abc import Callable
 from typing import Final
 
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, ReasonDetails
 
 FAILURE_VERBS: Final = {
     ExecutionState.FAILED: "failed",
@@ -93,7 +93,7 @@ _ADVICE: Final[dict[str, str]] = {
 }
 
 
-def describe_obstacle(obstacle: Obstacle) -> str:
+def describe_obstacle(obstacle: ReasonDetails) -> str:
     """Return the `error` text for an execution that waits or is skipped because of this obstacle."""
     if obstacle.behind:
         return f"the cluster was behind ({_BOTTLENECK_TEXTS.get(obstacle.behind, obstacle.behind)})"
@@ -128,7 +128,7 @@ def describe_exclusion(calendar: str) -> str:
 def explain_reason(execution: Execution, name_run: Callable[[int], str] | None = None) -> str:
     """Explain why a run waits or did not take place. `name_run` returns a label for another run of the job, given its
     id. A reason that only another release knows is returned unchanged."""
-    obstacle = execution.obstacle or Obstacle()
+    obstacle = execution.obstacle or ReasonDetails()
     reason = execution.reason
     error = execution.error
     if obstacle.behind and execution.is_waiting and reason == Reason.NO_TARGET:

@@ -61,7 +61,7 @@ class Load:
         """The nodes that have no room for an ordinary run."""
         self.since: TimeNs = 0
         """Since when every batch has left work waiting that is due, or 0."""
-        self.held_by: Bottleneck | None = None
+        self.limited_by: Bottleneck | None = None
         """Why the last batch left it waiting although it had room."""
         self._now: TimeNs = 0
         self._queues = defaultdict[str, _NodeQueue](_NodeQueue)
@@ -93,7 +93,7 @@ class Load:
             self._recent_busy_time = 0
             self._recent_waits.clear()
         else:
-            self._recent_waits[self.held_by or Bottleneck.LEADER] += elapsed
+            self._recent_waits[self.limited_by or Bottleneck.LEADER] += elapsed
             decay = math.exp(-elapsed / OVERLOADED_AFTER_NS)
             self._recent_busy_time *= decay
             for bottleneck in self._recent_waits:
@@ -152,14 +152,14 @@ class Load:
         if excess >= MIN_NODE_QUEUE_DISPATCHES:
             self._overfull_nodes.add(node)
 
-    def finish_batch(self, *, has_leftovers: bool, held_by: Bottleneck | None) -> None:
+    def finish_batch(self, *, has_leftovers: bool, limited_by: Bottleneck | None) -> None:
         self.since = (self.since or self._now) if has_leftovers else 0
-        self.held_by = held_by if has_leftovers else None
+        self.limited_by = limited_by if has_leftovers else None
 
     @property
     def next_look(self) -> TimeNs:
         """The time before which it is not worth planning for the fires that are due."""
-        return 0 if self.held_by is None else self._now + POLL_INTERVAL_NS
+        return 0 if self.limited_by is None else self._now + POLL_INTERVAL_NS
 
     @property
     def is_behind(self) -> bool:

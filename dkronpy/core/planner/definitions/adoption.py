@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
-from dkronpy.core.planner.admission.control import Verdict
+from dkronpy.core.planner.admission.control import Admission
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.results.counters import restore_counters
@@ -42,7 +42,7 @@ def adopt_edits(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
         ticket = Ticket(name, Work.BACKLOG, "late edit" if is_late else "edit")
         if not spans:
             _adopt(scheduler, batch, name, edits)
-        elif not is_late and scheduler.admit(spans[0].job) is Verdict.ADMITTED:
+        elif not is_late and scheduler.admit(spans[0].job) is Admission.ADMITTED:
             catch_up(scheduler, batch, ticket, may_run=True)
         if name in scheduler.backlogs:
             scheduler.enqueue(ticket)
@@ -57,7 +57,7 @@ def catch_up(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run
         return True
     edits = scheduler.edits_to_adopt(name)
     if spans := scheduler.backlog_spans(name, edits):
-        may_run = may_run or _holds_up_chain(scheduler, name)
+        may_run = may_run or _delays_chain(scheduler, name)
         if not _decide_portion(scheduler, batch, ticket, spans[0], edits, may_run=may_run):
             return False
         spans = scheduler.backlog_spans(name, edits)
@@ -73,7 +73,7 @@ def catch_up(scheduler: SchedulerState, batch: Batch, ticket: Ticket, *, may_run
     return True
 
 
-def _holds_up_chain(scheduler: SchedulerState, name: str) -> bool:
+def _delays_chain(scheduler: SchedulerState, name: str) -> bool:
     """Return whether a chain may be waiting for the job's backlog. If an edit has reversed that chain, waiting for the
     job's own dependents would block both forever."""
     ended = (scheduler.runs[key] for keys in scheduler.ended_runs.values() for key in keys)
@@ -94,7 +94,7 @@ def _decide_portion(
         return False
     for decision, following in zip_longest(decisions, decisions[1:]):
         apply_decision(scheduler, batch, decision, now)
-        is_refused = following and following.reason is None and scheduler.admit(span.job) is not Verdict.ADMITTED
+        is_refused = following and following.reason is None and scheduler.admit(span.job) is not Admission.ADMITTED
         if is_refused or (following and not batch.has_room(Cost.REQUEST)):  # A run on many nodes may fill the batch.
             position = decision.last or decision.fire
             break
@@ -112,7 +112,7 @@ def _adopt(scheduler: SchedulerState, batch: Batch, name: str, edits: Sequence[E
     backlog = scheduler.backlogs[name]
     state = scheduler.state(name)
     scheduler.queue.check_again(name)
-    scheduler.holds.expire_job(name)
+    scheduler.gate_timers.expire_job(name)
     for line in scheduler.triggers.lines.get(name, {}).values():
         scheduler.enqueue(line.ticket)
     if not edits:

@@ -96,7 +96,7 @@ def trigger_dependent(scheduler: SchedulerState, batch: Batch, name: str, parent
     state = scheduler.state(name)
     if dependency.needs_only_one_parent:
         _add_trigger(scheduler, batch, job, [parent], inherit_chain([Cycle([with_side_runs(parent, sides)])]), at)
-    elif scheduler.hold.active:
+    elif scheduler.other_cluster.is_in_charge:
         # Another cluster is scheduling, and only that one knows the other parents' runs.
         batch.set_state(scheduler.states, name, replace(state, met=(*state.met, parent)))
     else:

@@ -17,7 +17,7 @@ from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.options.checks import is_check
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.hooks import RunEnding
-from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle
+from dkronpy.core.planner.missing_nodes import executor_obstacle
 from dkronpy.core.planner.reassign import reassign
 from dkronpy.core.planner.results.counters import count_execution
 from dkronpy.core.planner.results.dependents import remember_dependents, remove_from_store
@@ -28,6 +28,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.fires import has_one_fire_left, next_fire
 from dkronpy.core.planner.timing.follow_ups import keep_earlier_work
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
 
 MAX_POSTPONED_RESULTS = 500
@@ -268,7 +269,7 @@ def withdraw_if_refused(scheduler: SchedulerState, batch: Batch, job: Job, execu
         return True
     run = scheduler.runs[execution.job, execution.run_id]
     if len(run.executions) == 1:
-        missing = Blocker(Reason.NO_TARGET, executor_obstacle(job, [(execution.node, reason)]))
+        missing = WhyNot(Reason.NO_TARGET, executor_obstacle(job, [(execution.node, reason)]))
         result = missing.apply_to(execution, ExecutionState.SKIPPED, finished=now)
         end_execution(scheduler, batch, result, now)
         count_missed(scheduler, batch, result)

@@ -13,7 +13,6 @@ from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger, TriggerOrigin
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.batch import Batch, Cost, Decision
-from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results.dependents import remove_from_store
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -21,6 +20,7 @@ from dkronpy.core.planner.state.host_reports import EXTERNAL_RUN_RETENTION_NS
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS, next_fire
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import DAY, HOUR, SECOND, DurationNs, TimeNs, format_duration, format_whole_seconds
@@ -37,14 +37,14 @@ def decide_external_fire(run: Execution, decision: Decision, now: TimeNs) -> Exe
     """Return a placeholder if the fire is to wait for a report, or else its final record. The `decision` is that for a
     normal job. Pauses and exclusions skip the fire, but lateness alone does not."""
     if run.trigger is not Trigger.SCHEDULE:
-        blocker = Blocker(Reason.CANCELLED, "the job runs elsewhere, so it can't be started here")
+        why_not = WhyNot(Reason.CANCELLED, "the job runs elsewhere, so it can't be started here")
     elif decision.reason is not None and decision.reason not in TOO_LATE_REASONS:
-        blocker = Blocker(decision.reason, decision.obstacle)
+        why_not = WhyNot(decision.reason, decision.obstacle)
     elif decision.reason is None or (run.count == 1 and now - run.fire <= MAX_AWAITED_FIRE_AGE_NS):
         return replace(run, state=ExecutionState.QUEUED, reason=Reason.NO_REPORT, not_before=now + decision.job.grace)
     else:
         return mark_unreported(run, now)
-    return blocker.apply_to(run, ExecutionState.SKIPPED, finished=now)
+    return why_not.apply_to(run, ExecutionState.SKIPPED, finished=now)
 
 
 def mark_unreported(run: Execution, now: TimeNs) -> Execution:

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, RunApproval
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results.endings import replace_execution
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.concurrency import find_blocker
+from dkronpy.core.planner.starting.concurrency import find_wait
 from dkronpy.core.planner.starting.queued import skip_queued_run
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
 
 
@@ -30,14 +30,12 @@ def _apply_answer(scheduler: SchedulerState, batch: Batch, run: Execution, answe
     run = replace(run, approval=RunApproval(answer.revision, answer.at, answer.by, answer.comment), not_before=0)
     if not answer.approves:
         why = ": ".join(filter(None, (f"{answer.by} rejected it", answer.comment)))
-        skip_queued_run(scheduler, batch, run, Blocker(Reason.REJECTED, why), now)
+        skip_queued_run(scheduler, batch, run, WhyNot(Reason.REJECTED, why), now)
         return
     job = scheduler.job_of(run)
-    blocker = (
-        Blocker(Reason.PAUSED) if scheduler.is_paused else job and find_blocker(scheduler, job, new=False, run=run)
-    )
+    why_not = WhyNot(Reason.PAUSED) if scheduler.is_paused else job and find_wait(scheduler, job, new=False, run=run)
     scheduler.queue.remove(run.job, run.run_id)
-    replace_execution(scheduler, batch, blocker.apply_to(run, ExecutionState.QUEUED) if blocker else run)
+    replace_execution(scheduler, batch, why_not.apply_to(run, ExecutionState.QUEUED) if why_not else run)
     scheduler.queue.add(run.job, run.run_id, for_past=run.is_for_past)
 
 
@@ -55,5 +53,5 @@ def end_outdated_requests(scheduler: SchedulerState, batch: Batch, now: TimeNs) 
             if not batch.has_room(Cost.RUN):
                 return
             reason = Reason.DELETED if job is None else Reason.DISABLED if job.disabled else Reason.JOB_CHANGED
-            skip_queued_run(scheduler, batch, run, Blocker(reason), now)
+            skip_queued_run(scheduler, batch, run, WhyNot(reason), now)
         del queue.to_review[name]

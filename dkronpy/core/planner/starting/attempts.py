@@ -12,7 +12,7 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.admission.fair_queue import Ticket
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import Blocker, unsent_deadline
+from dkronpy.core.planner.missing_nodes import unsent_deadline
 from dkronpy.core.planner.reassign import reassign, reassign_retry
 from dkronpy.core.planner.results import endings
 from dkronpy.core.planner.results.dependents import remove_from_store
@@ -20,9 +20,10 @@ from dkronpy.core.planner.results.executions import mark_lost
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.concurrency import next_queued_run
 from dkronpy.core.planner.starting.decisions import dispatch_execution
-from dkronpy.core.planner.starting.gate import Refusal, ask_gate, find_reopening
+from dkronpy.core.planner.starting.gate import GateAnswer, ask_gate, find_reopening
 from dkronpy.core.planner.starting.slots import waits_for_slot
 from dkronpy.core.planner.timing.early_fires import contains_fire, early_fires, pack_fires
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import MINUTE, TimeNs
 
 ABSENCE_CHECK_INTERVAL_NS: Final = MINUTE
@@ -75,7 +76,7 @@ def _send_retry(scheduler: SchedulerState, batch: Batch, retry: Execution, now: 
 def resend_dispatches(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """Send the dispatches that their nodes don't have, unless it is too late."""
     resend = scheduler.inbox.resend
-    # A node's refusal may still wait in the inbox. It will reassign the execution, so sending the dispatch again would
+    # A node's answer may still wait in the inbox. It will reassign the execution, so sending the dispatch again would
     # start it on two nodes.
     reported = {report.key for report in scheduler.inbox.ended} if resend else ()
     while resend and batch.has_room(Cost.RESULT, scheduler.runs.of_execution(next(iter(resend)))):
@@ -107,7 +108,7 @@ def _resend(scheduler: SchedulerState, batch: Batch, execution: Execution, now: 
     fault = scheduler.nodes.start_failures.without_runner.get(execution.node)
     if fault and reassign(scheduler, batch, execution, fault):
         return
-    if not execution.spool:
+    if not execution.was_sent:
         if waits_for_slot(scheduler, batch, execution):
             return
         execution = _as_sent(execution, spool)
@@ -133,9 +134,9 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
         return True
     if node in matches.awaited:
         until = unsent_deadline(scheduler, job, unsent)
-        refusal = ask_gate(scheduler, job, unsent)
-        if refusal is not None and refusal.state.is_final and now < until:
-            endings.end_execution(scheduler, batch, refusal.apply_to(unsent, now), now)
+        answer = ask_gate(scheduler, job, unsent)
+        if answer is not None and answer.state.is_final and now < until:
+            endings.end_execution(scheduler, batch, answer.apply_to(unsent, now), now)
             return True
         if now < until and not _is_in_the_way(scheduler, job, unsent, now):
             heapq.heappush(scheduler.runs.retries, (min(until, now + ABSENCE_CHECK_INTERVAL_NS), unsent.key))
@@ -154,7 +155,7 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
 def _is_in_the_way(scheduler: SchedulerState, job: Job, unsent: Execution, now: TimeNs) -> bool:
     """Return whether an execution has waited long enough for its node to restart, and now holds up other runs, or
     the alert about its own run's failure on another node."""
-    if now - (unsent.not_before or unsent.decided) < ABSENCE_CHECK_INTERVAL_NS:
+    if now - unsent.released_at < ABSENCE_CHECK_INTERVAL_NS:
         return False
     groups = scheduler.queue.run_groups(job)
     return (
@@ -186,7 +187,7 @@ def _withdraw_for_deleted_job(scheduler: SchedulerState, batch: Batch, execution
         remove_from_store(scheduler, batch, run)
     else:
         endings.end_execution(
-            scheduler, batch, Blocker(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
+            scheduler, batch, WhyNot(Reason.DELETED).apply_to(execution, ExecutionState.SKIPPED, finished=now), now
         )
 
 
@@ -194,26 +195,26 @@ def _pass_gate(scheduler: SchedulerState, batch: Batch, job: Job, execution: Exe
     """Return whether the execution may be dispatched now. Otherwise, end it or hold it back."""
     if execution.key in scheduler.kills:
         result = killed_before_start(execution, now)
-    elif (refusal := ask_gate(scheduler, job, execution)) is None:
+    elif (answer := ask_gate(scheduler, job, execution)) is None:
         return True
-    elif refusal.state.is_final:
-        result = refusal.apply_to(execution, now)
-    elif refusal.blocker.reason is Reason.EXCLUDED and _is_in_the_way(scheduler, job, execution, now):
-        result = refusal.blocker.apply_to(execution, ExecutionState.MISSED, finished=now)
+    elif answer.state.is_final:
+        result = answer.apply_to(execution, now)
+    elif answer.why_not.reason is Reason.EXCLUDED and _is_in_the_way(scheduler, job, execution, now):
+        result = answer.why_not.apply_to(execution, ExecutionState.MISSED, finished=now)
     else:
-        _hold(scheduler, batch, job, execution, refusal)
+        _hold(scheduler, batch, job, execution, answer)
         return False
     endings.end_execution(scheduler, batch, result, now)
     return False
 
 
-def _hold(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, refusal: Refusal) -> None:
+def _hold(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, answer: GateAnswer) -> None:
     """Keep the execution unsent, with the reason, until the gate may have another answer."""
-    held = refusal.blocker.apply_to(replace(execution, spool=""), execution.state, not_before=execution.not_before)
+    held = answer.why_not.apply_to(replace(execution, spool=""), execution.state, not_before=execution.not_before)
     if held != execution:
         endings.replace_execution(scheduler, batch, held)
-    times = refusal.deadline, find_reopening(scheduler, job), scheduler.now + ABSENCE_CHECK_INTERVAL_NS
-    scheduler.holds.set(execution.key, min(filter(None, times)))
+    times = answer.deadline, find_reopening(scheduler, job), scheduler.now + ABSENCE_CHECK_INTERVAL_NS
+    scheduler.gate_timers.set(execution.key, min(filter(None, times)))
 
 
 def _as_sent(execution: Execution, spool: str) -> Execution:
@@ -224,6 +225,6 @@ def _as_sent(execution: Execution, spool: str) -> Execution:
 
 def killed_before_start(execution: Execution, now: TimeNs) -> Execution:
     if execution.awaits_slot and execution.attempt == 1:
-        return Blocker(Reason.CANCELLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
+        return WhyNot(Reason.CANCELLED).apply_to(execution, ExecutionState.SKIPPED, finished=now)
     error = f"ended while it waited for its {'next attempt' if execution.attempt > 1 else 'node'}"
     return replace(execution, state=ExecutionState.KILLED, finished=now, error=error)

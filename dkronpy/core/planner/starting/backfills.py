@@ -16,7 +16,7 @@ from dkronpy.core.planner.chains.graph import find_steps
 from dkronpy.core.planner.missing_nodes import find_nodes
 from dkronpy.core.planner.results.dependents import runs_under_way
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.concurrency import find_blocker, next_queued_run
+from dkronpy.core.planner.starting.concurrency import find_wait, next_queued_run
 from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.starting.gate import is_outcome_unknown
 from dkronpy.core.planner.timing.fires import schedule_env, with_own_zone
@@ -74,7 +74,7 @@ def _job_to_backfill(scheduler: SchedulerState, name: str) -> Job | None:
     if job is None or backfill is None or backfill.since < job.created or name in scheduler.backlogs:
         return None
     # Waiting for the runs on another cluster keeps the fires in order, and their number within `parallel`.
-    return None if scheduler.hold.active or name in scheduler.hold.backfills else job
+    return None if scheduler.other_cluster.is_in_charge or name in scheduler.other_cluster.backfills else job
 
 
 def _next_fire(scheduler: SchedulerState, job: Job) -> TimeNs | None:
@@ -120,7 +120,7 @@ def _waits_for_dependents(scheduler: SchedulerState, name: str, backfill: Backfi
 
 def _can_start(scheduler: SchedulerState, job: Job) -> bool:
     # The queue has just had its turn, so the runs of other jobs that remain in it can't use a slot that is still free.
-    is_blocked = next_queued_run(scheduler, job) or find_blocker(scheduler, job, new=False)
+    is_blocked = next_queued_run(scheduler, job) or find_wait(scheduler, job, new=False)
     if scheduler.is_paused or is_blocked:
         return False
     _, missing = find_nodes(scheduler, job)

@@ -8,20 +8,20 @@ from dkronpy.core.model.runs.execution import (
     CATCH_UP_REASONS,
     FIRE_TRIGGERS,
     Execution,
-    Obstacle,
     Reason,
+    ReasonDetails,
     Trigger,
 )
 from dkronpy.core.model.runs.trial import is_trial_of
 from dkronpy.core.planner.missing_nodes import (
     MAX_FIRES_AWAITING_NODE,
-    Blocker,
     find_nodes,
     required_nodes,
     start_window,
 )
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.gate import is_closed
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import DurationNs, TimeNs
 
@@ -34,14 +34,14 @@ def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
     """Return the job's oldest queued run. Runs that the gate holds back, that wait for nodes which the others don't
     need, or that wait for the end of a chain's run to which the others belong, are in nobody's way."""
     run_ids = scheduler.queue.by_job.get(job.name, ())
-    holds = bool(run_ids) and is_closed(scheduler, job)
+    is_gate_closed = bool(run_ids) and is_closed(scheduler, job)
     for run_id in run_ids:
         run = scheduler.runs.placeholder(job.name, run_id)
-        if holds and run.is_held:
+        if is_gate_closed and run.is_held:
             continue
         if job.is_later_step and find_chain_runs(scheduler, job, run):
             continue
-        awaits_own_nodes = run.not_before and (run.only or required_nodes(scheduler, job, run))
+        awaits_own_nodes = run.deadline and (run.only or required_nodes(scheduler, job, run))
         missing = find_nodes(scheduler, job, run)[1] if awaits_own_nodes else None
         if missing is None or not (missing.absent_nodes or job.wait_for_target):
             return run
@@ -76,42 +76,42 @@ def list_overlapping(scheduler: SchedulerState, job: Job, run: Execution | None)
     return [*scheduler.runs.executions_in_flight(job.name), *steps]
 
 
-def find_blocker(scheduler: SchedulerState, job: Job, *, new: bool, run: Execution | None = None) -> Blocker | None:
+def find_wait(scheduler: SchedulerState, job: Job, *, new: bool, run: Execution | None = None) -> WhyNot | None:
     """Return what keeps a run of the job from starting now, apart from missing nodes. The run is either the oldest in
     the queue, or `new`, and then must not overtake queued ones."""
     queue = scheduler.queue
     if new and job.name in queue.by_job and (first := next_queued_run(scheduler, job)):
         # A newer release may have queued it for a reason that this one doesn't know.
         reason = Reason.OVERLAP if first.takes_turn else _REASONS_BY_VALUE.get(first.reason, Reason.GROUP_FULL)
-        return Blocker(reason, Obstacle(ahead=first.run_id))
+        return WhyNot(reason, ReasonDetails(ahead=first.run_id))
     if job.concurrency is not Concurrency.ALLOW and (run_ids := scheduler.runs.in_flight.get(job.name)):
-        return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(run_ids)))
+        return WhyNot(Reason.OVERLAP, ReasonDetails(in_flight=min(run_ids)))
     if busy := find_chain_runs(scheduler, job, run):
-        return Blocker(Reason.OVERLAP, Obstacle(step=busy[0][0]))
+        return WhyNot(Reason.OVERLAP, ReasonDetails(step=busy[0][0]))
     for trial in scheduler.runs.trials:
         if job.concurrency is not Concurrency.ALLOW and is_trial_of(trial, job.name):
-            return Blocker(Reason.OVERLAP, "a trial run of the job is in progress")
+            return WhyNot(Reason.OVERLAP, "a trial run of the job is in progress")
     names = queue.run_groups(job)
     if names and (queue.find_free_group(names) is None or (new and queue.has_waiters(names, scheduler.jobs))):
-        return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))
+        return WhyNot(Reason.GROUP_FULL, ReasonDetails(full_groups=names))
     return None
 
 
 def find_queue_refusal(
-    scheduler: SchedulerState, job: Job, blocker: Blocker, run: Execution, *, no_node: bool
-) -> Blocker | None:
+    scheduler: SchedulerState, job: Job, why_not: WhyNot, run: Execution, *, no_node: bool
+) -> WhyNot | None:
     """Return why the job's concurrency policy doesn't let a blocked run wait in the queue, or None if it may. With
     `no_node`, the catch-up policy decides which fires wait."""
     trigger = run.trigger
     queued = len(scheduler.queue.by_job.get(job.name, ())) - scheduler.queue.count_for_past(job.name)
     if queued and is_closed(scheduler, job):
         queued -= sum(run.is_held for run in scheduler.runs.queued(job.name))
-    awaits_node = no_node and trigger is Trigger.SCHEDULE and blocker.reason is Reason.NO_TARGET
+    awaits_node = no_node and trigger is Trigger.SCHEDULE and why_not.reason is Reason.NO_TARGET
     if awaits_node and job.catchup.policy is CatchupPolicy.LATEST:
         return None  # This fire replaces the one that waits.
-    overlap = Blocker(Reason.OVERLAP, blocker.detail)
+    overlap = WhyNot(Reason.OVERLAP, why_not.detail)
     # The limit is higher while a node is away, because the job may have to catch up when the node returns.
-    waits_for_node = no_node or blocker.reason is Reason.NO_TARGET
+    waits_for_node = no_node or why_not.reason is Reason.NO_TARGET
     max_queued = max(job.queue_limit, MAX_FIRES_AWAITING_NODE) if waits_for_node else job.queue_limit
     if job.concurrency is Concurrency.ALLOW and queued >= max_queued:
         # Fires and users' triggers are counted separately, so that neither can keep the other out of the queue.
@@ -137,7 +137,7 @@ def find_queue_refusal(
         case Concurrency.QUEUE_NEWEST | Concurrency.CANCEL_OTHER | Concurrency.REPLACE:
             return None
         case _ if queued >= max_queued and not awaits_node:
-            return Blocker(Reason.QUEUE_FULL, f"{queued} of {max_queued} runs wait")
+            return WhyNot(Reason.QUEUE_FULL, f"{queued} of {max_queued} runs wait")
         case _:
             return None
 
@@ -168,7 +168,7 @@ def find_turn_deadline(scheduler: SchedulerState, job: Job, run: Execution) -> T
 
 def _was_running(scheduler: SchedulerState, execution: Execution, time: TimeNs) -> bool:
     """Return whether it is sure to have been in flight since before this time. An absent node may have its result."""
-    has_begun = execution.attempt and (execution.not_before or execution.decided) < time
+    has_begun = execution.attempt and execution.released_at < time
     return bool(has_begun) and not execution.state.is_final and execution.node in scheduler.nodes.spools
 
 

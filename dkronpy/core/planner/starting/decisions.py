@@ -14,8 +14,8 @@ from dkronpy.core.model.runs.execution import (
     USER_TRIGGERS,
     Execution,
     ExecutionState,
-    Obstacle,
     Reason,
+    ReasonDetails,
     RunApproval,
     Trigger,
 )
@@ -26,7 +26,7 @@ from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.batch import Batch, Decision, PendingDispatch
 from dkronpy.core.planner.chains.conditions import find_unmet_condition
 from dkronpy.core.planner.chains.sharing import without_private_data
-from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.dependents import remember_dependents
 from dkronpy.core.planner.results.endings import count_missed, replace_execution
 from dkronpy.core.planner.results.external_runs import decide_external_fire, is_reported
@@ -37,13 +37,14 @@ from dkronpy.core.planner.starting.chain_variables import (
     build_parents_file,
     has_parent_files,
 )
-from dkronpy.core.planner.starting.concurrency import find_blocker, find_queue_refusal, find_turn_deadline
-from dkronpy.core.planner.starting.gate import Refusal, ask_gate, is_outcome_unknown
+from dkronpy.core.planner.starting.concurrency import find_queue_refusal, find_turn_deadline, find_wait
+from dkronpy.core.planner.starting.gate import GateAnswer, ask_gate, is_outcome_unknown
 from dkronpy.core.planner.starting.local_dates import build_date_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from dkronpy.core.planner.starting.slots import count_waiting_runs, waits_for_slot
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
 from dkronpy.core.planner.timing.follow_ups import digest_work, find_work
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
 
 
@@ -76,7 +77,7 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
     if template.follows_step and decision.reason is not Reason.CANCELLED and (unmet := _unmet_condition(job, template)):
         _skip(scheduler, batch, template, unmet)
     elif job.shadow and decision.reason is not Reason.CANCELLED:
-        _skip(scheduler, batch, template, _shadow_blocker(scheduler, job, template, decision.reason))
+        _skip(scheduler, batch, template, _shadow_outcome(scheduler, job, template, decision.reason))
     elif job.is_external:
         if decision.trigger is not Trigger.SCHEDULE or not is_reported(scheduler, job.name, decision.fire):
             outcome = decide_external_fire(template, decision, now)
@@ -85,14 +86,14 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
             else:
                 add_run(scheduler, batch, [outcome])
     elif decision.reason in TOO_LATE_REASONS and is_outcome_unknown(scheduler, job, decision.fire):
-        _skip(scheduler, batch, template, Blocker(Reason.UNKNOWN_OUTCOME))
+        _skip(scheduler, batch, template, WhyNot(Reason.UNKNOWN_OUTCOME))
     elif decision.reason is not None:
-        _skip(scheduler, batch, template, Blocker(decision.reason, decision.obstacle))
+        _skip(scheduler, batch, template, WhyNot(decision.reason, decision.obstacle))
     elif (refusal := ask_gate(scheduler, job, template)) is not None and refusal.state.is_final:
         record_without_running(scheduler, batch, refusal.apply_to(template, now))
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
         detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
-        _skip(scheduler, batch, template, Blocker(Reason.OVERLAP, detail))
+        _skip(scheduler, batch, template, WhyNot(Reason.OVERLAP, detail))
     elif (job.approval or job.chain) and (needed := scheduler.chains.find_approval(job, template)):
         _ask_for_approval(scheduler, batch, job, template, needed)
     elif job.handover is not None and job.handover.elsewhere:
@@ -103,9 +104,9 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
         _start_or_queue(scheduler, batch, job, template, now)
 
 
-def _unmet_condition(job: Job, run: Execution) -> Blocker | None:
+def _unmet_condition(job: Job, run: Execution) -> WhyNot | None:
     unmet = run.origin and run.shared and find_unmet_condition(job, run.origin.parents, run.shared)
-    return Blocker(*unmet) if unmet else None
+    return WhyNot(*unmet) if unmet else None
 
 
 def _ask_for_approval(
@@ -113,19 +114,19 @@ def _ask_for_approval(
 ) -> None:
     waiting = len(scheduler.queue.unapproved.get(job.name, ()))
     if waiting >= job.queue_limit and not template.is_for_past:
-        _skip(scheduler, batch, template, Blocker(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
+        _skip(scheduler, batch, template, WhyNot(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
         return
     run = replace(template, approval=RunApproval(needed.revision))
-    run = Blocker(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=scheduler.now + needed.timeout)
+    run = WhyNot(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=scheduler.now + needed.timeout)
     add_run(scheduler, batch, [run])
     scheduler.observer.on_awaiting_approval(run)
 
 
-def _hold(scheduler: SchedulerState, batch: Batch, template: Execution, refusal: Refusal) -> None:
+def _hold(scheduler: SchedulerState, batch: Batch, template: Execution, refusal: GateAnswer) -> None:
     """Queue a run that the gate holds back, whatever the job's `concurrency` is."""
     queued = len(scheduler.queue.by_job.get(template.job, ()))
     if queued >= MAX_FIRES_AWAITING_NODE and not template.is_for_past:
-        refusal = Refusal(ExecutionState.MISSED, refusal.blocker)
+        refusal = GateAnswer(ExecutionState.MISSED, refusal.why_not)
         record_without_running(scheduler, batch, refusal.apply_to(template, scheduler.now))
     else:
         add_run(scheduler, batch, [refusal.apply_to(template, scheduler.now)])
@@ -135,10 +136,10 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
     trigger = template.trigger
     nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
-    blocker = find_blocker(scheduler, job, new=trigger is not Trigger.BACKFILL, run=template)
+    why_not = find_wait(scheduler, job, new=trigger is not Trigger.BACKFILL, run=template)
     refusal = None
-    if blocker is not None and not template.is_for_past:  # No later run makes up for one of those, so they all wait.
-        refusal = find_queue_refusal(scheduler, job, blocker, template, no_node=no_node)
+    if why_not is not None and not template.is_for_past:  # No later run makes up for one of those, so they all wait.
+        refusal = find_queue_refusal(scheduler, job, why_not, template, no_node=no_node)
     if (job.rollout or job.concurrency_groups) and not template.is_for_past:
         refusal = refusal or _find_full_queue(scheduler, job)
     turn_deadline = 0
@@ -146,7 +147,7 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
         turn_deadline = find_turn_deadline(scheduler, job, template)
     if refusal is not None and turn_deadline <= now:
         _skip(scheduler, batch, template, refusal)
-    elif missing is not None and no_node and (blocker is None or blocker.reason is Reason.NO_TARGET):
+    elif missing is not None and no_node and (why_not is None or why_not.reason is Reason.NO_TARGET):
         since = template.fire if trigger is Trigger.SCHEDULE else now
         until = missing_nodes.node_wait_deadline(scheduler, job, missing, template, now, since=since)
         if until > now:
@@ -154,12 +155,12 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
         else:
             record_without_running(scheduler, batch, give_up_waiting(template, job, missing, now))
     elif refusal is not None:
-        waiting = Blocker(Reason.CATCHING_UP).apply_to(template, ExecutionState.QUEUED, not_before=turn_deadline)
+        waiting = WhyNot(Reason.CATCHING_UP).apply_to(template, ExecutionState.QUEUED, not_before=turn_deadline)
         add_run(scheduler, batch, [waiting])
-    elif blocker is not None:
-        if blocker.reason is Reason.NO_TARGET:  # The node is back. Passing this on would lift `queue_limit` for good.
-            blocker = find_blocker(scheduler, job, new=False, run=template) or blocker
-        add_run(scheduler, batch, [blocker.apply_to(template, ExecutionState.QUEUED)])
+    elif why_not is not None:
+        if why_not.reason is Reason.NO_TARGET:  # The node is back. Passing this on would lift `queue_limit` for good.
+            why_not = find_wait(scheduler, job, new=False, run=template) or why_not
+        add_run(scheduler, batch, [why_not.apply_to(template, ExecutionState.QUEUED)])
     elif missing is not None:
         _skip(scheduler, batch, template, missing)
     else:
@@ -170,12 +171,12 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
             batch.set_state(scheduler.states, job.name, state)
 
 
-def _find_full_queue(scheduler: SchedulerState, job: Job) -> Blocker | None:
+def _find_full_queue(scheduler: SchedulerState, job: Job) -> WhyNot | None:
     """Runs whose nodes wait for a slot are in flight, but count against `queue_limit`."""
     if len(scheduler.runs.in_flight.get(job.name, ())) < job.queue_limit:
         return None
     waiting = count_waiting_runs(scheduler, job)
-    return Blocker(Reason.QUEUE_FULL, f"{waiting} runs wait on their nodes") if waiting >= job.queue_limit else None
+    return WhyNot(Reason.QUEUE_FULL, f"{waiting} runs wait on their nodes") if waiting >= job.queue_limit else None
 
 
 def _start_during_cutover(
@@ -184,35 +185,35 @@ def _start_during_cutover(
     job: Job,
     template: Execution,
     foreign_nodes: Collection[str],
-    held: Refusal | None,
+    held: GateAnswer | None,
 ) -> None:
     """Start a fire on all nodes except the `foreign_nodes`, where another scheduler still runs the job. The fire is
     never queued, because a queued run would later start on all nodes."""
     nodes, missing = find_nodes(scheduler, job, template)
     if held is not None:
-        missed = held.blocker.apply_to(template, ExecutionState.MISSED, finished=template.decided)
+        missed = held.why_not.apply_to(template, ExecutionState.MISSED, finished=template.decided)
         record_without_running(scheduler, batch, missed)
     elif missing is not None:
         record_without_running(scheduler, batch, give_up_waiting(template, job, missing, template.decided))
     elif own_nodes := [node for node in nodes if node not in foreign_nodes]:
         launch_run(scheduler, batch, job, template, own_nodes)
     else:
-        _skip(scheduler, batch, template, _shadow_blocker(scheduler, job, template, None))
+        _skip(scheduler, batch, template, _shadow_outcome(scheduler, job, template, None))
 
 
-def _shadow_blocker(scheduler: SchedulerState, job: Job, template: Execution, reason: Reason | None) -> Blocker:
+def _shadow_outcome(scheduler: SchedulerState, job: Job, template: Execution, reason: Reason | None) -> WhyNot:
     """Return what is recorded for a shadow job, which starts nothing: where it would have run, or why it would not."""
     if reason is not None:
-        return Blocker(Reason.SHADOW, Obstacle(otherwise=reason))
+        return WhyNot(Reason.SHADOW, ReasonDetails(otherwise=reason))
     if job.is_external:
-        return Blocker(Reason.SHADOW)
+        return WhyNot(Reason.SHADOW)
     nodes, missing = find_nodes(scheduler, job, template)
     if missing is not None and missing.absent_nodes and (matches := scheduler.nodes.candidates.for_job(job)).alive:
         # These nodes are alive but not yet connected to a new leader. A real run would have waited for them.
         nodes = matches.alive[: matches.limit]
     elif missing is not None:
-        return Blocker(Reason.SHADOW, Obstacle(otherwise=missing.reason))
-    return Blocker(Reason.SHADOW, Obstacle(nodes=tuple(nodes)))
+        return WhyNot(Reason.SHADOW, ReasonDetails(otherwise=missing.reason))
+    return WhyNot(Reason.SHADOW, ReasonDetails(nodes=tuple(nodes)))
 
 
 def launch_run(
@@ -254,10 +255,10 @@ def launch_run(
             scheduler.inbox.resend[execution.key] = None
 
 
-def _skip(scheduler: SchedulerState, batch: Batch, template: Execution, blocker: Blocker) -> None:
-    is_missed = blocker.reason in TOO_LATE_REASONS or blocker.reason is Reason.UNKNOWN_OUTCOME
+def _skip(scheduler: SchedulerState, batch: Batch, template: Execution, why_not: WhyNot) -> None:
+    is_missed = why_not.reason in TOO_LATE_REASONS or why_not.reason is Reason.UNKNOWN_OUTCOME
     state = ExecutionState.MISSED if is_missed else ExecutionState.SKIPPED
-    record_without_running(scheduler, batch, blocker.apply_to(template, state, finished=template.decided))
+    record_without_running(scheduler, batch, why_not.apply_to(template, state, finished=template.decided))
 
 
 def record_without_running(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:
@@ -319,5 +320,5 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
     if traceparent := scheduler.tracing.of_attempt(execution):
         message.chain_env[TRACE_VARIABLE] = traceparent
     batch.dispatches.append(PendingDispatch(message, execution.spool))
-    if execution.spool:  # An absent node doesn't get the dispatch, and must not look busy when it returns.
+    if execution.was_sent:  # An absent node doesn't get the dispatch, and must not look busy when it returns.
         scheduler.load.add_dispatch(execution.key)

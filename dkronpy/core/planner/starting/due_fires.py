@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import CatchupPolicy, Job
 from dkronpy.core.model.job_state import EarlyFires
-from dkronpy.core.model.runs.execution import Obstacle, Reason
+from dkronpy.core.model.runs.execution import Reason, ReasonDetails
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Decision
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -46,7 +46,7 @@ class DueFires:
         has_just_begun = scheduler.planning_since > lag and not scheduler.pending_adoptions
         is_late = not has_just_begun and scheduler.timeline.is_due(lag)
         self.in_order = not (is_late or scheduler.fair_queue.deferred)
-        self.cause = Obstacle(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
+        self.cause = ReasonDetails(behind=scheduler.load.bottleneck) if scheduler.load.is_behind else None
         """What is noted for late fires, if the cluster is behind."""
         self.overdue: dict[object, list[TimeNs]] = {}
         """The results of `_due_after`, which are the same for many jobs of a burst."""

@@ -10,11 +10,19 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import describe_outdated_values
-from dkronpy.core.model.runs.execution import AUTOMATIC_TRIGGERS, Execution, ExecutionState, Obstacle, Reason, Trigger
-from dkronpy.core.planner.missing_nodes import Blocker, is_dispatch_expired, start_window, unsent_deadline
+from dkronpy.core.model.runs.execution import (
+    AUTOMATIC_TRIGGERS,
+    Execution,
+    ExecutionState,
+    Reason,
+    ReasonDetails,
+    Trigger,
+)
+from dkronpy.core.planner.missing_nodes import is_dispatch_expired, start_window, unsent_deadline
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 from dkronpy.core.planner.timing.follow_ups import digest_work
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import TimeNs
 
@@ -44,30 +52,30 @@ class Start(Enum):
         return cls.RETRY if run.attempt > 1 else cls.AUTOMATIC
 
 
-class Refusal(NamedTuple):
+class GateAnswer(NamedTuple):
     """The gate's answer. With the `state` queued, the execution is held back until `deadline`, or 0 for no limit."""
 
     state: ExecutionState
-    blocker: Blocker
+    why_not: WhyNot
     deadline: TimeNs = 0
 
     def apply_to(self, run: Execution, now: TimeNs) -> Execution:
         """Return the final record of the execution, or the placeholder of a run that is held back."""
         finished = now if self.state.is_final else None
-        return self.blocker.apply_to(run, self.state, not_before=self.deadline, finished=finished)
+        return self.why_not.apply_to(run, self.state, not_before=self.deadline, finished=finished)
 
 
-def ask_gate(scheduler: SchedulerState, job: Job, run: Execution) -> Refusal | None:
+def ask_gate(scheduler: SchedulerState, job: Job, run: Execution) -> GateAnswer | None:
     """Return why an execution, a queued run or a new one must not start now with this definition, if anything."""
     start = Start.of(run)
     for find, state, starts in RULES:
-        if start in starts and (blocker := find(scheduler, job, run)) is not None:
+        if start in starts and (why_not := find(scheduler, job, run)) is not None:
             # A chain that has begun goes on after a pause, because its last steps may have to clean up.
-            if state.is_final or start not in _WITH_WINDOW or (run.follows_step and blocker.reason is Reason.PAUSED):
-                return Refusal(state, blocker)
+            if state.is_final or start not in _WITH_WINDOW or (run.follows_step and why_not.reason is Reason.PAUSED):
+                return GateAnswer(state, why_not)
             deadline = min(_end_of_window(scheduler, job, run), END_OF_SCHEDULES_NS)
             is_over = deadline <= scheduler.now
-            return Refusal(ExecutionState.MISSED, blocker) if is_over else Refusal(state, blocker, deadline)
+            return GateAnswer(ExecutionState.MISSED, why_not) if is_over else GateAnswer(state, why_not, deadline)
     return None
 
 
@@ -77,7 +85,7 @@ def _end_of_window(scheduler: SchedulerState, job: Job, run: Execution) -> TimeN
         return unsent_deadline(scheduler, job, run)
     window = start_window(scheduler, job, run)
     if run.is_waiting:
-        return run.not_before or scheduler.now + window
+        return run.deadline or scheduler.now + window
     return (run.not_before or run.fire) + window
 
 
@@ -108,65 +116,65 @@ def _newest(scheduler: SchedulerState, job: Job, run: Execution) -> Job | None:
 # ---- The rules.
 
 
-def _deleted(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
-    return Blocker(Reason.DELETED) if _newest(scheduler, job, run) is None else None
+def _deleted(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
+    return WhyNot(Reason.DELETED) if _newest(scheduler, job, run) is None else None
 
 
-def _disabled(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _disabled(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     is_disabled = (_newest(scheduler, job, run) or job).disabled and job.name not in scheduler.suspended_jobs
-    return Blocker(Reason.DISABLED) if is_disabled else None
+    return WhyNot(Reason.DISABLED) if is_disabled else None
 
 
-def _already_succeeded(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _already_succeeded(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     if job.ephemeral and scheduler.is_finished_ephemeral(run.job) and not run.chain.by_hand:
-        return Blocker(Reason.CANCELLED, "the job is ephemeral, and has already succeeded")
+        return WhyNot(Reason.CANCELLED, "the job is ephemeral, and has already succeeded")
     return None
 
 
-def _approval_void(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _approval_void(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     if run.follows_step and run.shared is not None and 0 < run.shared.approved < job.revision:
-        return Blocker(Reason.JOB_CHANGED)
+        return WhyNot(Reason.JOB_CHANGED)
     is_new = not (run.attempt or run.is_waiting)  # It has yet to ask.
     if is_new or not (job.approval or job.chain or run.approval):
         return None
     needed = scheduler.chains.find_approval(job, run)
     if needed is None or run.approval is None:
-        return Blocker(Reason.JOB_CHANGED) if needed or run.approval else None
+        return WhyNot(Reason.JOB_CHANGED) if needed or run.approval else None
     is_approved = run.approval.at and run.approval.revision == needed.revision
-    return None if is_approved else Blocker(Reason.JOB_CHANGED)
+    return None if is_approved else WhyNot(Reason.JOB_CHANGED)
 
 
-def _other_work(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _other_work(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     if run.work and run.work != digest_work(job, scheduler.state(run.job), run):
-        return Blocker(Reason.JOB_CHANGED, "the job's work was changed after the run had started on other nodes")
+        return WhyNot(Reason.JOB_CHANGED, "the job's work was changed after the run had started on other nodes")
     return None
 
 
-def _lacks_approval(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _lacks_approval(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     """An edit counts before it is adopted, also for a late fire from a time when the job needed no approval."""
     newest = _newest(scheduler, job, run) or job
     if newest.approval is not None and job.approval is None:
-        return Blocker(Reason.JOB_CHANGED)
+        return WhyNot(Reason.JOB_CHANGED)
     return _approval_void(scheduler, newest, run)
 
 
-def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     if job.parameters and not run.follows_step and (outdated := describe_outdated_values(job.parameters, run.env)):
-        return Blocker(Reason.MISSING_DATA, Obstacle(missing_data=outdated))
+        return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=outdated))
     has_parents = job.parents or (run.origin is not None and run.origin.parents)
     if has_parents and run.origin is not None and (missing := describe_missing_data(run, job, scheduler.env)):
-        return Blocker(Reason.MISSING_DATA, Obstacle(missing_data=missing))
+        return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=missing))
     return None
 
 
-def _trial_restore(scheduler: SchedulerState, _job: Job, run: Execution) -> Blocker | None:
+def _trial_restore(scheduler: SchedulerState, _job: Job, run: Execution) -> WhyNot | None:
     is_from_backup = scheduler.is_from_trial_restore(_due(run) if run.trigger is Trigger.BACKFILL else run.fire)
-    return Blocker(Reason.PAUSED) if is_from_backup else None
+    return WhyNot(Reason.PAUSED) if is_from_backup else None
 
 
-def _restored(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _restored(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     is_unknown = scheduler.cursor.restored and is_outcome_unknown(scheduler, job, _due(run))
-    return Blocker(Reason.UNKNOWN_OUTCOME) if is_unknown else None
+    return WhyNot(Reason.UNKNOWN_OUTCOME) if is_unknown else None
 
 
 def _due(run: Execution) -> TimeNs:
@@ -175,22 +183,22 @@ def _due(run: Execution) -> TimeNs:
     return max(run.due, run.decided) if run.trigger is Trigger.BACKFILL else run.due
 
 
-def _too_late(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _too_late(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     is_expired = run.attempt == 1 and is_dispatch_expired(scheduler, job, run, scheduler.now)
-    return Blocker(Reason.OUTSIDE_WINDOW) if is_expired else None
+    return WhyNot(Reason.OUTSIDE_WINDOW) if is_expired else None
 
 
-def _paused(scheduler: SchedulerState, _job: Job, _run: Execution) -> Blocker | None:
-    return Blocker(Reason.PAUSED) if scheduler.is_paused else None
+def _paused(scheduler: SchedulerState, _job: Job, _run: Execution) -> WhyNot | None:
+    return WhyNot(Reason.PAUSED) if scheduler.is_paused else None
 
 
-def _excluded(scheduler: SchedulerState, job: Job, run: Execution) -> Blocker | None:
+def _excluded(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     exclusion = scheduler.exclusions.find(_newest(scheduler, job, run) or job, scheduler.now)
-    return None if exclusion is None else Blocker(Reason.EXCLUDED, exclusion.obstacle)
+    return None if exclusion is None else WhyNot(Reason.EXCLUDED, exclusion.obstacle)
 
 
 class _Rule(NamedTuple):
-    find: Callable[[SchedulerState, Job, Execution], Blocker | None]
+    find: Callable[[SchedulerState, Job, Execution], WhyNot | None]
     state: ExecutionState
     """What becomes of an execution that it stops."""
     starts: tuple[Start, ...] = tuple(Start)

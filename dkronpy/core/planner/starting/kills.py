@@ -5,12 +5,12 @@ from msgspec.structs import replace
 from dkronpy.core.model.nodes.messages import KillExecution
 from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results import endings
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.attempts import killed_before_start
 from dkronpy.core.planner.starting.queued import skip_queued_run
 from dkronpy.core.planner.starting.triggers import cancel_trigger
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
 
 
@@ -45,7 +45,7 @@ def apply_kills(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
                 batch.handled_requests.add(("kills", key))
         elif execution.is_waiting:
             cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
-            skip_queued_run(scheduler, batch, cancelled, Blocker(Reason.CANCELLED), now)
+            skip_queued_run(scheduler, batch, cancelled, WhyNot(Reason.CANCELLED), now)
             batch.handled_requests.add(("kills", key))
         elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
             endings.end_execution(scheduler, batch, killed_before_start(execution, now), now)

@@ -10,23 +10,24 @@ from dkronpy.core.model.runs.execution import (
     Execution,
     ExecutionKey,
     ExecutionState,
-    Obstacle,
     Reason,
+    ReasonDetails,
     Trigger,
 )
 from dkronpy.core.planner import missing_nodes
-from dkronpy.core.planner.admission.control import Verdict
+from dkronpy.core.planner.admission.control import Admission
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, Blocker, find_nodes, give_up_waiting
+from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.endings import replace_execution
 from dkronpy.core.planner.results.external_runs import mark_unreported
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.concurrency import find_blocker, list_overlapping, next_queued_run
+from dkronpy.core.planner.starting.concurrency import find_wait, list_overlapping, next_queued_run
 from dkronpy.core.planner.starting.decisions import launch_run, record_without_running
-from dkronpy.core.planner.starting.gate import Refusal, Start, ask_gate, find_reopening
+from dkronpy.core.planner.starting.gate import GateAnswer, Start, ask_gate, find_reopening
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
 
 FORCE_KILL_BY_POLICY = {Concurrency.CANCEL_OTHER: False, Concurrency.REPLACE: True}
@@ -35,7 +36,7 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
 _SKIPPING_POLICIES = {Concurrency.FORBID, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST}
 """Policies by which several runs only wait while the job catches up."""
-_BUSY_NODES = Blocker(Reason.NO_TARGET, Obstacle(behind=Bottleneck.NODES))
+_BUSY_NODES = WhyNot(Reason.NO_TARGET, ReasonDetails(behind=Bottleneck.NODES))
 
 
 def start_queued(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
@@ -104,7 +105,7 @@ def _skip_runs_of_disabled_jobs(scheduler: SchedulerState, batch: Batch, now: Ti
     for job in [job for job in map(scheduler.jobs.get, scheduler.queue.to_check) if job is not None and job.disabled]:
         for run in () if job.is_external else scheduler.runs.queued(job.name):
             refusal = ask_gate(scheduler, job, run)
-            if refusal is not None and refusal.blocker.reason is Reason.DISABLED and batch.has_room(Cost.RUN):
+            if refusal is not None and refusal.why_not.reason is Reason.DISABLED and batch.has_room(Cost.RUN):
                 record_without_running(scheduler, batch, refusal.apply_to(run, now))
 
 
@@ -114,15 +115,17 @@ def _drop_obsolete(scheduler: SchedulerState, batch: Batch, name: str, now: Time
         first = scheduler.runs.placeholder(name, run_ids[0])
         job = scheduler.job_of(first)
         if job is None:
-            skip_queued_run(scheduler, batch, first, Blocker(Reason.DELETED), now)
+            skip_queued_run(scheduler, batch, first, WhyNot(Reason.DELETED), now)
         elif job.is_external != (first.reason == Reason.NO_REPORT):
-            skip_queued_run(scheduler, batch, first, Blocker(Reason.CANCELLED, "the job's executor has changed"), now)
+            skip_queued_run(scheduler, batch, first, WhyNot(Reason.CANCELLED, "the job's executor has changed"), now)
         elif job.is_external:
             scheduler.queue.set_aside(name)  # The job waits for its host's reports, not for a node.
             return None
         elif job.concurrency in NEWEST_ONLY_POLICIES and (replaced := _find_replaced(scheduler, job)):
             oldest, newest = replaced
-            skip_queued_run(scheduler, batch, oldest, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest.run_id)), now)
+            skip_queued_run(
+                scheduler, batch, oldest, WhyNot(Reason.SUPERSEDED, ReasonDetails(newer=newest.run_id)), now
+            )
         elif (result := _expire_surplus_fire(scheduler, job, run_ids, now)) is not None:
             record_without_running(scheduler, batch, result)
         else:
@@ -156,7 +159,7 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, run_ids: Sequence[
     waiting = scheduler.runs.queued(job.name)
     fires = [fire for fire in waiting if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
     if latest_only and len(fires) > 1:
-        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].run_id)).apply_to(
+        return WhyNot(Reason.SUPERSEDED, ReasonDetails(newer=fires[1].run_id)).apply_to(
             fires[0], ExecutionState.MISSED, finished=now
         )
     _, missing = find_nodes(scheduler, job)
@@ -170,7 +173,7 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
     placeholder = next_queued_run(scheduler, job)
     if placeholder is None:
         if (reopening := find_reopening(scheduler, job)) is not None:
-            scheduler.holds.set(ExecutionKey(job.name, 0, 0, ""), reopening)
+            scheduler.gate_timers.set(ExecutionKey(job.name, 0, 0, ""), reopening)
         return False
     if placeholder.key in scheduler.kills:  # This batch had no room to cancel it.
         return False
@@ -181,7 +184,7 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
             replace_execution(scheduler, batch, refusal.apply_to(placeholder, now))
             scheduler.queue.set_deadline(job.name, placeholder.run_id, refusal.deadline)
         return True
-    if find_blocker(scheduler, job, new=False, run=placeholder) is not None:
+    if find_wait(scheduler, job, new=False, run=placeholder) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
             _kill_in_flight(scheduler, job, placeholder)
         return False
@@ -189,7 +192,7 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
     if missing is None:
         if not has_turn and _needs_turn(scheduler, job):
             if placeholder.reason == Reason.NO_TARGET:
-                _keep_waiting(scheduler, batch, placeholder, _BUSY_NODES, placeholder.not_before)
+                _keep_waiting(scheduler, batch, placeholder, _BUSY_NODES, placeholder.deadline)
             scheduler.queue.set_aside(job.name)
             scheduler.enqueue(Ticket(job.name, Work.QUEUED_RUN, job.name))
             return False
@@ -201,7 +204,7 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
     if missing.reason is not Reason.NO_TARGET:
         skip_queued_run(scheduler, batch, placeholder, missing, now)
         return True
-    if not placeholder.not_before:  # Until now, the run has waited for something other than a node.
+    if not placeholder.deadline:  # Until now, the run has waited for something other than a node.
         until = missing_nodes.node_wait_deadline(scheduler, job, missing, placeholder, now, since=now)
         if until <= now:
             record_without_running(scheduler, batch, give_up_waiting(placeholder, job, missing, now))
@@ -213,24 +216,24 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
         record_without_running(scheduler, batch, give_up_waiting(placeholder, job, missing, now))  # They won't return.
         return True
     if placeholder.obstacle == _BUSY_NODES.detail or placeholder.takes_turn:  # The node has left meanwhile.
-        _keep_waiting(scheduler, batch, placeholder, missing, placeholder.not_before)
+        _keep_waiting(scheduler, batch, placeholder, missing, placeholder.deadline)
     scheduler.queue.set_aside(job.name)
     return False
 
 
-def _find_newer_fire(scheduler: SchedulerState, job: Job, run: Execution) -> Refusal | None:
+def _find_newer_fire(scheduler: SchedulerState, job: Job, run: Execution) -> GateAnswer | None:
     """Give up a fire that was held back, if the job only catches up its newest fire and a newer one can run."""
     if not (run.is_held and run.trigger is Trigger.SCHEDULE and job.catchup.policy is CatchupPolicy.LATEST):
         return None
     after = max(run.fire, 0 if scheduler.pause is None else scheduler.pause.until)
     schedule = scheduler.schedule(job)
     newer = schedule and scheduler.exclusions.next_fire(job, schedule, after, until=scheduler.now)
-    return Refusal(ExecutionState.MISSED, Blocker(Reason.SUPERSEDED)) if newer else None
+    return GateAnswer(ExecutionState.MISSED, WhyNot(Reason.SUPERSEDED)) if newer else None
 
 
-def _keep_waiting(scheduler: SchedulerState, batch: Batch, run: Execution, blocker: Blocker, until: TimeNs) -> None:
+def _keep_waiting(scheduler: SchedulerState, batch: Batch, run: Execution, why_not: WhyNot, until: TimeNs) -> None:
     """Record why and until when a queued run waits, unless its placeholder already says so."""
-    if (waiting := missing_nodes.waiting_placeholder(run, blocker, until)) != run:
+    if (waiting := missing_nodes.waiting_placeholder(run, why_not, until)) != run:
         replace_execution(scheduler, batch, waiting)
 
 
@@ -238,7 +241,7 @@ def _needs_turn(scheduler: SchedulerState, job: Job) -> bool:
     """Return whether the job's queued run has to pass the fair queue. Concurrency groups limit their runs anyway."""
     if scheduler.queue.run_groups(job):
         return False
-    return scheduler.load.since > 0 or scheduler.admit(job) is not Verdict.ADMITTED
+    return scheduler.load.since > 0 or scheduler.admit(job) is not Admission.ADMITTED
 
 
 def _kill_in_flight(scheduler: SchedulerState, job: Job, newer: Execution) -> None:
@@ -263,7 +266,7 @@ def _end_expired(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
         run = scheduler.runs.get((name, run_id))
         placeholder = None if run is None else run.placeholder
         # The heap keeps the entries of runs that have started or have a new deadline. They are just dropped.
-        if placeholder is not None and placeholder.not_before == deadline:
+        if placeholder is not None and placeholder.deadline == deadline:
             if deadline > now:
                 return
             _expire(scheduler, batch, placeholder, now)
@@ -273,13 +276,13 @@ def _end_expired(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
 def _expire(scheduler: SchedulerState, batch: Batch, run: Execution, now: TimeNs) -> None:
     job = scheduler.job_of(run)
     if job is None:
-        skip_queued_run(scheduler, batch, run, Blocker(Reason.DELETED), now)
+        skip_queued_run(scheduler, batch, run, WhyNot(Reason.DELETED), now)
         return
     if run.reason == Reason.NO_REPORT:
         record_without_running(scheduler, batch, mark_unreported(run, now))
         return
     if run.awaits_approval:
-        missed = Blocker(Reason.NO_ANSWER).apply_to(run, ExecutionState.MISSED, finished=now)
+        missed = WhyNot(Reason.NO_ANSWER).apply_to(run, ExecutionState.MISSED, finished=now)
         record_without_running(scheduler, batch, missed)
         return
     _, missing = find_nodes(scheduler, job, run)
@@ -289,27 +292,27 @@ def _expire(scheduler: SchedulerState, batch: Batch, run: Execution, now: TimeNs
     if (refusal := ask_gate(scheduler, job, run)) is not None and refusal.state.is_final:
         record_without_running(scheduler, batch, refusal.apply_to(run, now))
         return
-    blocker = find_blocker(scheduler, job, new=False)
+    why_not = find_wait(scheduler, job, new=False)
     is_first = run.run_id == scheduler.queue.by_job[job.name][0]
     is_surplus = run.reason == Reason.CATCHING_UP or (job.concurrency in _SKIPPING_POLICIES and not is_first)
-    if is_surplus and (blocker is not None or not is_first) and Start.of(run) is Start.AUTOMATIC:
-        skip_queued_run(scheduler, batch, run, Blocker(Reason.OVERLAP), now)
+    if is_surplus and (why_not is not None or not is_first) and Start.of(run) is Start.AUTOMATIC:
+        skip_queued_run(scheduler, batch, run, WhyNot(Reason.OVERLAP), now)
         return
     # The queue stands still during a pause, which only counts against the window of automatic runs.
-    was_paused = scheduler.pause is not None and scheduler.pause.covers(run.not_before)
-    could_start = blocker is None and not (was_paused and Start.of(run) is not Start.AUTOMATIC)
+    was_paused = scheduler.pause is not None and scheduler.pause.covers(run.deadline)
+    could_start = why_not is None and not (was_paused and Start.of(run) is not Start.AUTOMATIC)
     # The run is missed if its deadline passed while no leader was planning. Comparing with `now` would also drop runs
     # whose deadline a working leader handles late, because thousands expire at once.
-    if could_start and scheduler.planning_since - run.not_before > ON_TIME_TOLERANCE_NS:
-        missed = Blocker(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
+    if could_start and scheduler.planning_since - run.deadline > ON_TIME_TOLERANCE_NS:
+        missed = WhyNot(Reason.OUTSIDE_WINDOW).apply_to(run, ExecutionState.MISSED, finished=now)
         record_without_running(scheduler, batch, missed)
         return
     # A node has appeared in time, so the run only waits for other runs.
     has_ticket = Ticket(job.name, Work.QUEUED_RUN, job.name) in scheduler.fair_queue
-    blocker = _BUSY_NODES if could_start and has_ticket else Blocker(Reason.OVERLAP)
-    replace_execution(scheduler, batch, blocker.apply_to(run, ExecutionState.QUEUED))
+    why_not = _BUSY_NODES if could_start and has_ticket else WhyNot(Reason.OVERLAP)
+    replace_execution(scheduler, batch, why_not.apply_to(run, ExecutionState.QUEUED))
     scheduler.queue.check_again(job.name)
 
 
-def skip_queued_run(scheduler: SchedulerState, batch: Batch, run: Execution, blocker: Blocker, now: TimeNs) -> None:
-    record_without_running(scheduler, batch, blocker.apply_to(run, ExecutionState.SKIPPED, finished=now))
+def skip_queued_run(scheduler: SchedulerState, batch: Batch, run: Execution, why_not: WhyNot, now: TimeNs) -> None:
+    record_without_running(scheduler, batch, why_not.apply_to(run, ExecutionState.SKIPPED, finished=now))

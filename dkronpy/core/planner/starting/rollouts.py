@@ -2,7 +2,6 @@
 
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import Blocker
 from dkronpy.core.planner.results.endings import end_execution
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
@@ -10,6 +9,7 @@ from dkronpy.core.planner.starting.attempts import take_slot
 from dkronpy.core.planner.starting.slots import explain_stop, find_missing_slot, has_rollout_slot
 from dkronpy.core.planner.state.run_queue import aged_priority
 from dkronpy.core.planner.state.slots import Line
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
 
 
@@ -51,7 +51,7 @@ def _advance_rollout(scheduler: SchedulerState, batch: Batch, run: Run, now: Tim
         if not batch.has_room(Cost.RESULT, run):
             return False
         if why := explain_stop(scheduler, execution):
-            skipped = Blocker(Reason.ROLLOUT_STOPPED, why).apply_to(execution, ExecutionState.SKIPPED, finished=now)
+            skipped = WhyNot(Reason.ROLLOUT_STOPPED, why).apply_to(execution, ExecutionState.SKIPPED, finished=now)
             end_execution(scheduler, batch, skipped, now)
         else:
             take_slot(scheduler, batch, execution, now)

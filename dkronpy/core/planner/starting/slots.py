@@ -18,7 +18,7 @@ _MAX_NAMED_NODES = 3
 
 def find_missing_slot(scheduler: SchedulerState, execution: Execution) -> Reason | None:
     """Return which kind of slot an execution lacks that is about to be sent, if any."""
-    if execution.limits is None or execution.holds_node_slots:
+    if execution.limits is None or execution.occupies_node_slots:
         return None
     if execution.attempt == 1 and not has_rollout_slot(scheduler, execution):
         return Reason.ROLLOUT

@@ -7,11 +7,12 @@ from dkronpy.core.model.job import Job, tried_definition
 from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.missing_nodes import Blocker, executor_obstacle, find_absent_nodes, find_nodes, required_nodes
+from dkronpy.core.planner.missing_nodes import executor_obstacle, find_absent_nodes, find_nodes, required_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
-from dkronpy.core.planner.starting.concurrency import find_blocker
+from dkronpy.core.planner.starting.concurrency import find_wait
 from dkronpy.core.planner.starting.decisions import add_run, launch_run
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import HOUR, MINUTE, TimeNs
 
 MAX_START_DELAY_NS: Final = MINUTE
@@ -45,27 +46,27 @@ def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id:
     if record.only and (no_node is None or no_node.absent_nodes):
         absent = find_absent_nodes(scheduler, job, template, nodes)
         no_node = None if absent else no_node  # After a failover, the nodes need a moment to connect.
-    if scheduler.hold.active or scheduler.is_from_trial_restore(record.at):
-        blocker = Blocker(Reason.PAUSED)
+    if scheduler.other_cluster.is_in_charge or scheduler.is_from_trial_restore(record.at):
+        why_not = WhyNot(Reason.PAUSED)
     elif any(each and scheduler.chains.find_approval(each, template) for each in (job, scheduler.current(job.name))):
-        blocker = Blocker(Reason.CANCELLED, "the job needs approval, for which a trial can't wait: save it and run it")
+        why_not = WhyNot(Reason.CANCELLED, "the job needs approval, for which a trial can't wait: save it and run it")
     elif now - record.at > MAX_START_DELAY_NS:
-        blocker = Blocker(Reason.CANCELLED, "no leader could start it in time")
+        why_not = WhyNot(Reason.CANCELLED, "no leader could start it in time")
     elif missing := describe_missing_data(template, job, scheduler.env):
-        blocker = Blocker(Reason.MISSING_DATA, missing)
+        why_not = WhyNot(Reason.MISSING_DATA, missing)
     else:
-        blocker = no_node or find_blocker(scheduler, job, new=False, run=template)
-    if blocker is None:
+        why_not = no_node or find_wait(scheduler, job, new=False, run=template)
+    if why_not is None:
         launch_run(scheduler, batch, job, template, nodes, absent)
         return
-    result = blocker.apply_to(template, ExecutionState.SKIPPED, finished=now)
+    result = why_not.apply_to(template, ExecutionState.SKIPPED, finished=now)
     add_run(scheduler, batch, [result])
     batch.results.append((result, None))
 
 
-def _find_one_node(scheduler: SchedulerState, job: Job, trial: Execution) -> tuple[list[str], Blocker | None]:
+def _find_one_node(scheduler: SchedulerState, job: Job, trial: Execution) -> tuple[list[str], WhyNot | None]:
     matches = dataclasses.replace(scheduler.nodes.candidates.for_job(job), limit=1)
     nodes = matches.pick(scheduler.rng, scheduler.nodes.deprioritized(job.name, scheduler.now))
     if required := required_nodes(scheduler, job, trial):
         nodes = [node for node in required if node in matches.in_session][:1]
-    return nodes, None if nodes else Blocker(Reason.NO_TARGET, executor_obstacle(job, matches.refusing))
+    return nodes, None if nodes else WhyNot(Reason.NO_TARGET, executor_obstacle(job, matches.refusing))

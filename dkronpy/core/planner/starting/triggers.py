@@ -72,7 +72,7 @@ def _would_overflow(scheduler: SchedulerState, job: Job, line: TriggerLine) -> b
         return False
     if not has_node:
         # The line waits only as long as its first run. Otherwise, each run would wait anew for a node that is gone.
-        line.node_deadline = line.node_deadline or first.not_before
+        line.node_deadline = line.node_deadline or first.deadline
     return not line.node_deadline or scheduler.now < line.node_deadline
 
 

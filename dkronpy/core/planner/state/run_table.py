@@ -40,9 +40,9 @@ class RunTable(dict[tuple[str, int], Run]):
         self[run.job, run.run_id] = run
         self._by_job.setdefault(run.job, set()).add(run.run_id)
         if (placeholder := run.placeholder) is not None and placeholder.awaits_approval:
-            self._queue.add_unapproved(run.job, run.run_id, placeholder.not_before)
+            self._queue.add_unapproved(run.job, run.run_id, placeholder.deadline)
         elif placeholder is not None:
-            self._queue.add(run.job, run.run_id, placeholder.not_before, for_past=placeholder.is_for_past)
+            self._queue.add(run.job, run.run_id, placeholder.deadline, for_past=placeholder.is_for_past)
         elif not run.is_complete:
             self.in_flight.setdefault(run.job, set()).add(run.run_id)
             self.destinations.put((run.job, run.run_id), destination)

@@ -96,12 +96,12 @@ class SlotTable:
                 progress.failed.add(key)
             was_killed = execution.state is ExecutionState.KILLED and bool(execution.ended_by)
             progress.has_stopped |= was_killed or execution.reason == Reason.ROLLOUT_STOPPED
-        elif execution.spool or execution.attempt > 1:
+        elif execution.was_sent or execution.attempt > 1:
             progress.active.add(key)
         for line in lines_of(execution):
             if execution.awaits_slot:
                 self.waiting.setdefault(line, {})[key] = None
-            elif execution.holds_node_slots:
+            elif execution.occupies_node_slots:
                 self._used[line] += 1
 
     def _forget(self, progress: RunSlots, execution: Execution) -> None:
@@ -114,7 +114,7 @@ class SlotTable:
                 del self.waiting[line][key]
                 if not self.waiting[line]:
                     del self.waiting[line]
-            elif execution.holds_node_slots:
+            elif execution.occupies_node_slots:
                 self._used[line] -= 1
                 if not self._used[line]:
                     del self._used[line]

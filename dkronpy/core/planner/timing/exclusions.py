@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.calendar import Blackout, Calendar, CalendarRecord, CalendarRevision
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import Pause
-from dkronpy.core.model.runs.execution import Obstacle, Reason
+from dkronpy.core.model.runs.execution import Reason, ReasonDetails
 from dkronpy.core.model.runs.explanation import describe_exclusion
 from dkronpy.core.planner.batch import Decision
 from dkronpy.core.planner.timing.early_fires import contains_fire
@@ -47,8 +47,8 @@ class Exclusion:
         return describe_exclusion(self.calendar)
 
     @property
-    def obstacle(self) -> Obstacle:
-        return Obstacle(calendar=self.calendar, blackout=not self.calendar)
+    def obstacle(self) -> ReasonDetails:
+        return ReasonDetails(calendar=self.calendar, blackout=not self.calendar)
 
 
 @dataclass(frozen=True)

@@ -21,7 +21,7 @@ def announce_request(alerts: AlertState, run: Execution) -> None:
         urgent=scheduler.is_urgent(job),
         owner=job.owner,
         team=alerts.team_of(job.name, job),
-        request=ApprovalRequest(" and ".join(needed.roles), run.not_before),
+        request=ApprovalRequest(" and ".join(needed.roles), run.deadline),
     )
     for channel in outbox.channel_index.recipients(job):
         receiver = receiver_of(job, channel)

@@ -53,7 +53,9 @@ def plan_notifications(alerts: AlertState, planned: Batch, now: TimeNs) -> None:
         new_batch.jobs = [*dict.fromkeys([*descendants_of_broken(scheduler, new_batch.jobs), *new_batch.jobs])]
         new_batch.last_messages = outbox.last_messages()
     if (batch := pending.batch) is not None:
-        if scheduler.hold.active:  # this cluster is a standby, and the active cluster notifies about jobs
+        if (
+            scheduler.other_cluster.is_in_charge
+        ):  # this cluster is a standby, and the active cluster notifies about jobs
             batch.jobs.clear()
         for _ in range(MAX_EVALUATIONS_PER_COMMIT):
             if not batch.jobs or not planned.has_room(Cost.RECORD):

@@ -13,7 +13,7 @@ from dkronpy.core.planner.chains.graph import blocking_problem
 from dkronpy.core.planner.hooks import PlanObserver, RunEnding
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.concurrency import find_blocker
+from dkronpy.core.planner.starting.concurrency import find_wait
 from dkronpy.core.values.units import TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import outages
 from dkronpy.features.alerts.routing.approvals import announce_request
@@ -36,10 +36,15 @@ class AlertObserver(PlanObserver):
         scheduler = self.alerts.scheduler
         pending = self.alerts.pending
         # A job that no longer runs has no outage. But on a standby cluster (`hold.active`), all jobs look disabled.
-        if not scheduler.hold.active and (job is None or job.disabled or job.shadow):
+        if not scheduler.other_cluster.is_in_charge and (job is None or job.disabled or job.shadow):
             state = replace(state, outage=None, flapping=None, overlaps=0)
         was_notified = state.told is not None and state.told.after.heard
-        if job is None and state.kept and not scheduler.hold.active and (finished := scheduler.jobs.get(name)):
+        if (
+            job is None
+            and state.kept
+            and not scheduler.other_cluster.is_in_charge
+            and (finished := scheduler.jobs.get(name))
+        ):
             outage = scheduler.state(name).outage  # `state` has already lost it
             if outage is not None and outage.ended and (was_notified or pending.is_pending(outage)):
                 self.alerts.finished_jobs[name] = finished, outage
@@ -135,5 +140,5 @@ def _is_waiting_for_slot(scheduler: SchedulerState, job: Job, skipped: Execution
     concurrency group. The job then runs as often as its group allows, which is not an outage."""
     if job.name not in scheduler.queue.by_job or (skipped.reason == Reason.QUEUE_FULL and job.queue_limit > 1):
         return False
-    blocker = find_blocker(scheduler, job, new=False)
+    blocker = find_wait(scheduler, job, new=False)
     return blocker is not None and blocker.reason is Reason.GROUP_FULL

@@ -23,7 +23,7 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Time
 from dkronpy.features.migration.api.redaction import ChainRedaction
 from dkronpy.features.migration.compare.assessment import runs_nowhere
-from dkronpy.features.migration.compare.readiness import find_blocker
+from dkronpy.features.migration.compare.readiness import find_wait
 from dkronpy.features.migration.model.migration import Counterpart, Migration, OldScheduler
 from dkronpy.features.migration.store.comparisons import ComparisonStore
 from dkronpy.features.migration.store.migrations import (
@@ -183,7 +183,7 @@ class CutoverRoutes(ContextResource, tag="jobs"):
     async def _require_no_blocker(self, request: Request, job: Job) -> None:
         """Raise HttpError 409 if the newest poll speaks against a cutover. One by hand asks no node by itself."""
         for record in (await self._comparisons.read_records([job.name])).values():
-            if blocker := find_blocker(job, record, self._now()):
+            if blocker := find_wait(job, record, self._now()):
                 reason = ChainRedaction(self._mirror, self._visibility_of(request)).text(job, blocker.detail)
                 raise HttpError(409, f"job {job.name!r} can't be cut over: {reason}")
 

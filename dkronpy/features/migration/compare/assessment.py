@@ -120,7 +120,7 @@ def assess(
     if mismatch is None and not problem and not _is_cut_over(job, migration):
         mismatch = _compare_machines(current, _unobserved_nodes(job, migration, record, current), len(stand_ins))
     if mismatch is None or mismatch.kind not in _SEVERE_KINDS:
-        mismatch = readiness.find_blocker(job, record, now) or mismatch
+        mismatch = readiness.find_wait(job, record, now) or mismatch
     if mismatch is None and _is_cut_over(job, migration):
         mismatch = readiness.find_failure(job, states, migration.cut)
     if mismatch is not None:

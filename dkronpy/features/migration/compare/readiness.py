@@ -13,7 +13,7 @@ _MAX_FINDING_AGE_NS: Final = HOUR
 """An older finding comes from a machine that is no longer watched, so nothing could end it."""
 
 
-def find_blocker(job: Job, record: ComparisonRecord, now: TimeNs) -> Mismatch | None:
+def find_wait(job: Job, record: ComparisonRecord, now: TimeNs) -> Mismatch | None:
     """Return what the newest poll has found that a cutover would refuse."""
     current = {node: each for node, each in sorted(record.lanes.items()) if each.looked > now - _MAX_FINDING_AGE_NS}
     for node, machine in current.items():

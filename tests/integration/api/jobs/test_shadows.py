@@ -10,7 +10,7 @@ from dkronpy.api.jobs.audit_log import describe_edits
 from dkronpy.core.model.job import CutoverMarker, Edit, Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import Cursor
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, ReasonDetails
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.dashboard.api import period
 from dkronpy.storage.catalog.keys import encode
@@ -46,7 +46,7 @@ def skipped(name: str, fire: int, reason: Reason = Reason.SHADOW) -> Execution:
     record = Execution(name, fire, state=ExecutionState.SKIPPED, reason=reason, fire=fire, decided=fire, finished=fire)
     if reason is not Reason.SHADOW:
         return record
-    return replace(record, obstacle=Obstacle(nodes=(NODE,)), error=f"it would have run on {NODE}")
+    return replace(record, obstacle=ReasonDetails(nodes=(NODE,)), error=f"it would have run on {NODE}")
 
 
 # ---- writing

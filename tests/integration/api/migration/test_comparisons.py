@@ -7,7 +7,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.core.model.records import Cursor, Sweep
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, ReasonDetails
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
 from dkronpy.features.migration.model.migration import Counterpart, Observation, OldRun, OldScheduler
 from dkronpy.features.migration.store.comparisons import ComparisonStore
@@ -32,7 +32,7 @@ async def shadow(api: TestClient, node: ApiNode, name: str = "a", **fields: Any)
 
 def skipped(fire: int, name: str = "a") -> Execution:
     return Execution(
-        name, fire, state=ExecutionState.SKIPPED, reason=Reason.SHADOW, fire=fire, obstacle=Obstacle(nodes=(NODE,))
+        name, fire, state=ExecutionState.SKIPPED, reason=Reason.SHADOW, fire=fire, obstacle=ReasonDetails(nodes=(NODE,))
     )
 
 

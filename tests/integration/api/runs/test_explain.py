@@ -13,16 +13,16 @@ from dkronpy.core.model.records import Cursor, Sweep
 from dkronpy.core.model.runs.execution import (
     Execution,
     ExecutionState,
-    Obstacle,
     ParentRun,
     Reason,
+    ReasonDetails,
     Trigger,
     TriggerOrigin,
 )
 from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.options import executors
 from dkronpy.core.options.options import PluginDescription
-from dkronpy.core.planner.missing_nodes import Blocker
+from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
@@ -173,13 +173,13 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
     [
         (
             Reason.OVERLAP,
-            Obstacle(in_flight=NOW),
+            ReasonDetails(in_flight=NOW),
             "11:06:40 … still running … overlap",
         ),
         (Reason.PAUSED, "", "all scheduling was paused."),
-        (Reason.EXCLUDED, Obstacle(calendar="company"), "calendar company excludes that time."),
+        (Reason.EXCLUDED, ReasonDetails(calendar="company"), "calendar company excludes that time."),
         (Reason.NO_TARGET, "", "no live node could … Start"),
-        (Reason.NO_TARGET, Obstacle(executor="docker"), "no live node … docker … Start"),
+        (Reason.NO_TARGET, ReasonDetails(executor="docker"), "no live node … docker … Start"),
         (
             Reason.OUTSIDE_WINDOW,
             "",
@@ -187,7 +187,7 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
         ),
         (
             Reason.SUPERSEDED,
-            Obstacle(newer=NOW),
+            ReasonDetails(newer=NOW),
             "11:06:40 … replaced … newest",
         ),
         (
@@ -199,9 +199,9 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
     ],
 )
 async def test_why_a_fire_did_not_run(
-    node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, says: str
+    node: ApiNode, api: TestClient, reason: Reason, detail: ReasonDetails | str, says: str
 ) -> None:
-    skipped = Blocker(reason, detail).apply_to(
+    skipped = WhyNot(reason, detail).apply_to(
         idle(DUE, ExecutionState.SKIPPED, reason), ExecutionState.SKIPPED, finished=DUE
     )
     assert (await words(node, api, skipped)) == Mentions(f"did not run … {says}")
@@ -216,8 +216,8 @@ async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: 
 @pytest.mark.parametrize(
     ("reason", "detail", "until", "says"),
     [
-        (Reason.OVERLAP, Obstacle(in_flight=NOW), 0, "11:06:40 … still running"),
-        (Reason.GROUP_FULL, Obstacle(full_groups=("db", "web")), 0, "db, web … taken"),
+        (Reason.OVERLAP, ReasonDetails(in_flight=NOW), 0, "11:06:40 … still running"),
+        (Reason.GROUP_FULL, ReasonDetails(full_groups=("db", "web")), 0, "db, web … taken"),
         (
             Reason.NO_TARGET,
             "db1 is away",
@@ -227,9 +227,9 @@ async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: 
     ],
 )
 async def test_why_a_run_waits(
-    node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, until: int, says: str
+    node: ApiNode, api: TestClient, reason: Reason, detail: ReasonDetails | str, until: int, says: str
 ) -> None:
-    waiting = Blocker(reason, detail).apply_to(
+    waiting = WhyNot(reason, detail).apply_to(
         idle(DUE, ExecutionState.QUEUED, reason), ExecutionState.QUEUED, not_before=until
     )
     assert await words(node, api, waiting) == Mentions(f"waiting … {says}")

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from dkronpy.core.model.retention import JobRetention, retention_overrides
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ReasonDetails
 from dkronpy.core.values.fields import parse_document
 from dkronpy.storage.history import pruning
 from dkronpy.storage.history.contract import NO_OVERRIDES, DayCount, ExecutionQuery, History, RetentionPolicy
@@ -133,12 +133,12 @@ async def test_only_fires_with_the_same_reason_and_state_are_merged(history: His
 
 
 async def test_merged_fires_say_that_the_cluster_was_behind_if_all_of_them_do(history: History) -> None:
-    behind = Obstacle(in_flight=1, behind="nodes")
+    behind = ReasonDetails(in_flight=1, behind="nodes")
     await history.write([idle(job, T0 + n, obstacle=behind) for job in "ab" for n in range(3)], [])
     await history.write([idle("b", T0 + 3)], [])
     await prune(history, 0)
     merged = (await history.query(ExecutionQuery())).executions
-    assert [(record.count, record.obstacle) for record in merged] == [(3, Obstacle(behind="nodes")), (4, None)]
+    assert [(record.count, record.obstacle) for record in merged] == [(3, ReasonDetails(behind="nodes")), (4, None)]
 
 
 async def test_fires_are_not_merged_across_a_run_until_it_is_pruned(history: History) -> None:

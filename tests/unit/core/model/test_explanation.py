@@ -2,9 +2,9 @@
 
 import pytest
 
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, ReasonDetails
 from dkronpy.core.model.runs.explanation import explain_reason
-from dkronpy.core.planner.missing_nodes import Blocker
+from dkronpy.core.planner.why_not import WhyNot
 from tests.support.mentions import Mentions
 
 
@@ -14,17 +14,31 @@ from tests.support.mentions import Mentions
         (
             ExecutionState.SKIPPED,
             Reason.OVERLAP,
-            Obstacle(in_flight=7),
+            ReasonDetails(in_flight=7),
             "7 … in flight",
             "#7 … overlap",
             "earlier … overlap",
         ),
-        (ExecutionState.SKIPPED, Reason.OVERLAP, Obstacle(ahead=7), "7 … queue", "#7 … waiting", "earlier … overlap"),
-        (ExecutionState.QUEUED, Reason.OVERLAP, Obstacle(ahead=7), "7 … queue", "#7 … first", "earlier … is still"),
+        (
+            ExecutionState.SKIPPED,
+            Reason.OVERLAP,
+            ReasonDetails(ahead=7),
+            "7 … queue",
+            "#7 … waiting",
+            "earlier … overlap",
+        ),
+        (
+            ExecutionState.QUEUED,
+            Reason.OVERLAP,
+            ReasonDetails(ahead=7),
+            "7 … queue",
+            "#7 … first",
+            "earlier … is still",
+        ),
         (
             ExecutionState.MISSED,
             Reason.SUPERSEDED,
-            Obstacle(newer=7),
+            ReasonDetails(newer=7),
             "7 replaced",
             "#7 replaced",
             "newer run … newest",
@@ -32,7 +46,7 @@ from tests.support.mentions import Mentions
         (
             ExecutionState.QUEUED,
             Reason.GROUP_FULL,
-            Obstacle(full_groups=("a", "b")),
+            ReasonDetails(full_groups=("a", "b")),
             "a, b",
             "a, b",
             "concurrency groups",
@@ -40,7 +54,7 @@ from tests.support.mentions import Mentions
         (
             ExecutionState.SKIPPED,
             Reason.EXCLUDED,
-            Obstacle(calendar="c"),
+            ReasonDetails(calendar="c"),
             "calendar c",
             "calendar c … time",
             "calendar c",
@@ -48,7 +62,7 @@ from tests.support.mentions import Mentions
         (
             ExecutionState.SKIPPED,
             Reason.EXCLUDED,
-            Obstacle(blackout=True),
+            ReasonDetails(blackout=True),
             "blackout",
             "blackout … job",
             "blackout … job",
@@ -56,7 +70,7 @@ from tests.support.mentions import Mentions
         (
             ExecutionState.SKIPPED,
             Reason.NO_TARGET,
-            Obstacle(executor="ssh"),
+            ReasonDetails(executor="ssh"),
             "node can … ssh",
             "node … ssh",
             "node … ssh",
@@ -64,7 +78,7 @@ from tests.support.mentions import Mentions
         (
             ExecutionState.QUEUED,
             Reason.NO_TARGET,
-            Obstacle(executor="ssh", tagged=True),
+            ReasonDetails(executor="ssh", tagged=True),
             "tags … ssh",
             "tags … ssh",
             "ssh",
@@ -72,9 +86,9 @@ from tests.support.mentions import Mentions
     ],
 )
 def test_obstacles_in_words(
-    state: ExecutionState, reason: Reason, obstacle: Obstacle, error: str, words: str, without_obstacle: str
+    state: ExecutionState, reason: Reason, obstacle: ReasonDetails, error: str, words: str, without_obstacle: str
 ) -> None:
-    record = Blocker(reason, obstacle).apply_to(Execution("job", 9), state)
+    record = WhyNot(reason, obstacle).apply_to(Execution("job", 9), state)
     assert str(record.error) == Mentions(error)
     assert str(explain_reason(record, "#{}".format)) == Mentions(words)
     assert str(
@@ -83,8 +97,8 @@ def test_obstacles_in_words(
 
 
 def test_a_new_reason_replaces_the_obstacle() -> None:
-    waiting = Blocker(Reason.GROUP_FULL, Obstacle(ahead=7)).apply_to(Execution("job", 9), ExecutionState.QUEUED)
-    dropped = Blocker(Reason.DELETED).apply_to(waiting, ExecutionState.SKIPPED, finished=10)
+    waiting = WhyNot(Reason.GROUP_FULL, ReasonDetails(ahead=7)).apply_to(Execution("job", 9), ExecutionState.QUEUED)
+    dropped = WhyNot(Reason.DELETED).apply_to(waiting, ExecutionState.SKIPPED, finished=10)
     assert dropped.obstacle is None
     assert "deleted" in explain_reason(dropped, "#{}".format)
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.outage import OutageKind
-from dkronpy.core.model.runs.execution import ExecutionState, Obstacle, Reason, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.execution import ExecutionState, Reason, ReasonDetails, Trigger, TriggerOrigin
 from dkronpy.features.alerts.messages.details import NOTHING_TO_DO_ADVICE
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.storage.history.contract import HistoryError
@@ -144,7 +144,7 @@ async def test_a_run_that_is_late_or_too_long() -> None:
     world = World()
     world.job("x", expected=30 * MINUTE)
     waits = {"attempt": 0, "node": "", "state": ExecutionState.QUEUED, "reason": Reason.GROUP_FULL, "started": None}
-    await world.ran("x", finished=None, obstacle=Obstacle(full_groups=("db",)), **waits)
+    await world.ran("x", finished=None, obstacle=ReasonDetails(full_groups=("db",)), **waits)
     late = failed("x", problem=OutageKind.LATE, since=DUE)
     assert await world.title(late) == "x has not started: all places in db are taken"
     await world.ran("x", DUE - HOUR, started=DUE - 40 * MINUTE, state=ExecutionState.RUNNING, finished=None)

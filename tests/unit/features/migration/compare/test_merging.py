@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.job import Concurrency, CutoverMarker
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Obstacle
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ReasonDetails
 from dkronpy.core.values.units import SECOND
 from dkronpy.features.migration.compare.merging import MAX_MACHINES, is_worth_storing, needed_since
 from dkronpy.features.migration.compare.messages import REMARK_MESSAGES
@@ -259,7 +259,7 @@ def test_the_first_runs_here_meet_the_last_ones_there(there: list[str], exit_cod
 def test_merged_records_keep_why_a_shadow_would_not_have_run() -> None:
     sides = two_sides("0 * * * *")
     fires = sides.fires(4 * HOUR)
-    obstacles = [Obstacle(nodes=("a",)), Obstacle(nodes=("b",)), *[Obstacle(otherwise="excluded")] * 2]
+    obstacles = [ReasonDetails(nodes=("a",)), ReasonDetails(nodes=("b",)), *[ReasonDetails(otherwise="excluded")] * 2]
     first, second, third, fourth = (
         Execution("job", at, state=ExecutionState.SKIPPED, reason="shadow", fire=at, obstacle=obstacle)
         for at, obstacle in zip(fires, obstacles, strict=True)

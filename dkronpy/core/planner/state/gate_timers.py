@@ -7,7 +7,7 @@ from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.values.units import TimeNs
 
 
-class HoldTimers:
+class GateTimers:
     """One timer for each execution. A key with attempt 0 stands for all queued runs of its job."""
 
     def __init__(self) -> None:
