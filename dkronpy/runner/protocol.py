@@ -28,8 +28,7 @@ log = logging.getLogger(__name__)
 # After an upgrade or a downgrade, an agent meets the other release's runner, which lives until its executions have
 # ended. So a release also supports the last one's version.
 
-SUPPORTED_VERSIONS: Final = (1, 2)
-"""Version 2 adds `RunnerShutdown`."""
+SUPPORTED_VERSIONS: Final = (2,)
 
 MAX_MESSAGE_BYTES: Final = 256 << 20
 
@@ -37,8 +36,8 @@ ALREADY_STARTED_REASON: Final = "known already: it was started, and nothing star
 """The reason for rejecting a dispatch that has started before. Agents compare this text, so it can't change."""
 
 SHUTTING_DOWN_REASON: Final = "the runner was told to end: send it to its successor"
-"""The reason for rejecting a dispatch while the runner only finishes the executions that it has. Agents and later
-runners compare this text, so it can't change."""
+"""The reason for rejecting a dispatch while the runner only finishes the executions that it has. Agents compare
+this text, so it can't change."""
 
 UNWRITABLE_REASON: Final = "can't be written"
 """Part of the reason for rejecting a dispatch that couldn't be written to the journal. Only this reason proves that the
@@ -217,8 +216,6 @@ class RunnerConnection:
     def __init__(self, slot: RunnerSlot) -> None:
         self.slot = slot
         self.spool_id = ""
-        self.version = 0
-        """The version of the protocol that both sides use."""
         self.pid = 0
         """The runner's pid, or 0 if the runner is in another container, where signals can't reach it."""
         self.initial_executions: tuple[ExecutionStatus, ...] = ()
@@ -282,8 +279,8 @@ class RunnerConnection:
             self._channel.abort()
             raise RunnerError(f"the runner of {self.slot.path} doesn't answer") from None
         if isinstance(greeting, Incompatible):
-            raise RunnerError(greeting.reason)
-        self.version = greeting.version
+            fix = "let its jobs end, and stop that process"
+            raise RunnerError(f"the runner of {self.slot.path} (pid {self.pid}) refuses: {greeting.reason}; {fix}")
         self.spool_id = greeting.spool
         self.initial_executions = tuple(greeting.executions)
 

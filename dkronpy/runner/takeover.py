@@ -5,17 +5,15 @@ import asyncio
 import fcntl
 import logging
 import os
-import signal
 from collections.abc import Generator, Iterable, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.runner import journal
 from dkronpy.runner.journal import ANY_RUN_ID, Accepted, AcknowledgedExecutions, Finished, Journal, JournalRecord
-from dkronpy.runner.protocol import SHUTTING_DOWN_REASON, RunnerConnection
+from dkronpy.runner.protocol import RunnerConnection
 from dkronpy.runner.slots import RunnerSlot, create_slot, list_slots
 
 log = logging.getLogger(__name__)
@@ -157,18 +155,8 @@ async def _request_shutdown(slot: RunnerSlot) -> bool:
     with closing(await RunnerConnection.open(slot)) as runner:
         if not runner.pid:
             raise OSError(f"the runner of {slot.path} is in another container: stop that container")
-        await (runner.shut_down() if runner.version > 1 else _shut_down_by_signal(runner))
+        await runner.shut_down()
         return bool(runner.initial_executions)
-
-
-async def _shut_down_by_signal(runner: RunnerConnection) -> None:
-    """Shut down a runner of release 0.5.0, which has no message for that. To learn whether the TERM has arrived, send a
-    dispatch for an execution that the runner already has. It rejects that in any case, and gives its reason."""
-    os.kill(runner.pid, signal.SIGTERM)
-    if runner.initial_executions:
-        probe = Dispatch(*runner.initial_executions[0].key, executor="", config={})
-        while (await runner.start([probe]))[probe.key] != SHUTTING_DOWN_REASON:
-            pass
 
 
 def _merge_journals(free: Sequence[RunnerSlot]) -> tuple[Journal, list[JournalRecord]]:

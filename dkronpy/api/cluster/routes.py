@@ -195,9 +195,9 @@ class ClusterRoutes(ContextResource, tag="cluster"):
         own = member.name == self._settings().node_name
         if member.dials_out:
             enrolment = self._catalog.enrolments.find(member.name)
-            if enrolment is None or (enrolment.presence.address and not enrolment.start):
+            if enrolment is None or not enrolment.key:
                 fix = "stop its agent, and use dkron cluster remove"
-                raise responses.HttpError(409, f"{member.name} has no valid key, or it or the leader runs 0.5.0: {fix}")
+                raise responses.HttpError(409, f"{member.name} has no valid key: {fix}")
             await self._catalog.enrolments.note_leave(member.name, by=author_of(request))
             return self._describe(member)
         if not (own or (member.is_alive and "rpc_addr" in member.tags)):

@@ -3,7 +3,6 @@
 Old backups hold the old certificate's key, encrypted with the old cluster key. An agent gets the new certificate at its
 next connection, and trusts no other from then on. The servers keep the old one until no machine needs it any more."""
 
-import random
 import ssl
 import time
 from collections.abc import Callable
@@ -58,8 +57,6 @@ class ServerCertificates:
 
         def choose(tls: ssl.SSLSocket | ssl.SSLObject, server_name: str | None, _: object) -> int | None:
             id, node = parse_server_name(server_name or "")
-            if not id and signers:  # An agent of 0.5.0 doesn't say which one it expects, but it keeps trying.
-                id = random.choice([*signers])
             if id not in signers:
                 self._note_stranger(node)
                 return ssl.ALERT_DESCRIPTION_UNRECOGNIZED_NAME

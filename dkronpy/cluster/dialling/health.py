@@ -70,7 +70,7 @@ def describe_former_certificate(catalog: Catalog) -> list[str]:
     nodes = sorted(
         node for node, one in catalog.enrolments.list_valid().items() if one.key and not one.left and one.trusts != id
     )
-    fix = "switch them on, upgrade those of 0.5.0, or end them with dkron cluster remove"
+    fix = "switch them on, or end them with dkron cluster remove"
     return (
         [f"{join_names(nodes, _MAX_LISTED_MACHINES)} still trust the servers' former certificate: {fix}"]
         if nodes

@@ -163,8 +163,6 @@ class AgentHub:
         credential = authority.identify(certificate)
         greeting: Greeting = await tunnel.expect(Greeting)
         if active_urls and credential.node not in self._list_busy_nodes():
-            if not greeting.starts:
-                raise ChannelError("an agent of 0.5.0 would take long to try the other cluster after a denial")
             return Denial("it stands by for another cluster", Reaction.RETRY, [*active_urls])
         async with self._turns.setdefault(credential.node, asyncio.Lock()):
             if signer is signers[0]:  # With the key of a former certificate, a stranger could make up any machine.
@@ -183,8 +181,8 @@ class AgentHub:
             return replace(self._admission.refuse(node, _COPY_MESSAGE), reaction=Reaction.FORGET_STARTS)
         if enrolment.is_other_disk(greeting.starts) and not enrolment.presence.away_since:
             return Denial("another copy of this machine's disk was connected a moment ago", Reaction.RETRY)
-        start = "".join(greeting.starts[-1:])
-        if greeting.is_leaving or (enrolment.left and start and enrolment.start in ("", start)):
+        start = greeting.starts[-1]
+        if greeting.is_leaving or (enrolment.left and enrolment.start in ("", start)):
             await self._enrolments.note_leave(node, by=node, start=start)
             return Denial("it has left the cluster", Reaction.STOP)
         return None

@@ -119,7 +119,8 @@ class LeaderLink:
 
     async def _say_goodbye(self, session: ClientSession, url: str) -> Denial:
         async with self._greet(session, url, is_leaving=True) as (_, answer):
-            return answer if isinstance(answer, Denial) else Denial("its leader runs 0.5.0, and can't let it leave")
+            assert isinstance(answer, Denial), "a leader welcomes no agent that leaves"
+            return answer
 
     async def _connect(self, session: ClientSession, url: str) -> Denial | None:
         """Stay in session until an error ends it. Return why the leader refuses this node, or None to connect again."""

@@ -32,7 +32,7 @@ class Greeting(msgspec.Struct, frozen=True, tag="greeting"):
     """The first message of an agent with a certificate. The leader only keeps the tags that describe its software."""
 
     tags: dict[str, str]
-    starts: list[Annotated[str, msgspec.Meta(max_length=32)]] = []
+    starts: Annotated[list[Annotated[str, msgspec.Meta(min_length=1, max_length=32)]], msgspec.Meta(min_length=1)]
     """A random id for each of the agent's latest starts, the current one last. Two copies of a disk go on with
     different ones, which tells a copy from a restart."""
     is_leaving: bool = False

@@ -44,7 +44,7 @@ _LARGE_STATE_NODES: Final = 50
 """States with more nodes are encoded in a thread."""
 _RECEIVE_BUFFER_BYTES: Final = 2 << 20
 _REQUEST_PREFIX: Final = b"\xd0"
-"""Begins the message of `ask`. Serf has no such kind of message, so other programs and older releases ignore it."""
+"""Begins the message of `ask`. Serf has no such kind of message, so other programs ignore it."""
 _PING_ATTEMPTS: Final = 4
 _OTHER_USER_ADVICE: Final = "run all nodes as the same user, or give them the same --encrypt KEY from dkron keygen"
 

@@ -172,8 +172,7 @@ class ExecutionReporter:
 
     def on_output_stored(self, key: ExecutionKey, offset: int, limit: int = 0) -> None:
         execution = self.executions.get(key)
-        # Leaders before 0.4.0 answer a repeated result with the offset 0, although a part may still be in flight.
-        if key in self._parts_in_flight and (execution is None or offset >= execution.sent):
+        if key in self._parts_in_flight:
             self.window.on_part_stored(self._parts_in_flight.pop(key), time.monotonic() - self._sent_at.pop(key))
         if execution is not None:
             execution.limit = limit

@@ -64,7 +64,7 @@ class Dialer:
         """Open a WebSocket to `path` at `host:port`. With `heartbeat_seconds`, send pings at this interval, and close
         if one is not answered within half of it. Raises ChannelError, ClientError or OSError."""
         try:
-            authority = join_host_port(*split_host_port(address))  # nodes of 0.2 announce IPv6 without brackets
+            authority = join_host_port(*split_host_port(address))
         except ValueError as error:
             raise ChannelError(str(error)) from error
 

@@ -20,7 +20,7 @@ from dkronpy.features.alerts.kinds import CHANNELS
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.features.standby import model
 from dkronpy.features.standby.kinds import DELETIONS, PAIRING
-from dkronpy.features.standby.model import STANDBY_AUTHOR, Pairing, SyncRequest, SyncResponse
+from dkronpy.features.standby.model import RECORDS_PER_PAGE, STANDBY_AUTHOR, Pairing, SyncRequest, SyncResponse
 from dkronpy.features.standby.renames import RenameRepeater, refers_to_jobs
 from dkronpy.features.standby.rules import CopyResult, unseen_jobs
 from dkronpy.features.standby.store import relative_key, replicated_kinds, replicated_records
@@ -37,8 +37,6 @@ from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
 
 MAX_CONCURRENT_WRITES: Final = 32
-RECORDS_PER_PAGE: Final = 10_000
-"""Responses are paged, because a response that takes too long would make the other cluster look dead."""
 MAX_RENAME_WAIT_NS: Final = 5 * SECOND
 """The wait is short, because neither cluster starts runs during a planned switch."""
 

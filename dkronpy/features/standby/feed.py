@@ -66,19 +66,18 @@ class StandbyFeed:
         return self.can_read(after) and self._after > 0 and after <= self._until
 
     def read(self, after: int, limit: int) -> ChangePage:
-        """Return about `limit` changes that follow the revision `after`, or all of them if `limit` is 0."""
+        """Return about `limit` changes that follow the revision `after`."""
         self._read_at = self._mirror.last_change
         self._unread_deletions = 0
         self._after = self._until = after
         for entry in self._unconfirmed:
             self._queue(entry)
         self._unconfirmed = []
-        while not self._sort_some():
-            if limit:
-                return ChangePage((), after, more=True)
+        if not self._sort_some():
+            return ChangePage((), after, more=True)
         changes: list[tuple[AnyKind, Any, Any]] = []
         # A page ends with a whole revision, because the next one begins after that revision.
-        while self._heap and not (0 < limit <= len(changes) and self._heap[0][0] > self._until):
+        while self._heap and not (limit <= len(changes) and self._heap[0][0] > self._until):
             revision, name, id = entry = heapq.heappop(self._heap)
             record = self._get(kind := self._kinds[name], id)
             if revision > after and (record is None or record.revision == revision):

@@ -13,6 +13,8 @@ from dkronpy.core.values.units import TimeNs
 
 STANDBY_AUTHOR: Final = "standby"
 """The audit log names this author for copied records and for automatic changes of role."""
+RECORDS_PER_PAGE: Final = 10_000
+"""Responses are paged, because a response that takes too long would make the other cluster look dead."""
 MAX_UNSEEN_JOBS: Final = 500
 """How many names the pairing record lists. It must stay small, because every sync rewrites it."""
 
@@ -130,8 +132,8 @@ class SyncRequest(msgspec.Struct, frozen=True, gc=False):
 
     stance: PairingStatus
     after: int | None = None
-    most: int = 0
-    """The approximate page size in records, or 0 for no limit."""
+    most: int = RECORDS_PER_PAGE
+    """The approximate page size in records."""
     resume_after: int = 0
     """How far the sender got before a sync failed. It asks for all records then, because the other store may have been
     restored. A server that can rule that out continues after this revision instead."""

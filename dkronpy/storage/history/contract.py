@@ -431,10 +431,6 @@ class History(ABC):
         """Shrink this server's file if much of it is unused, or if its disk is nearly full."""
         return
 
-    async def finish_moves(self) -> None:
-        """Do what `move` has left for later in this server's file. Nothing waits for that."""
-        return
-
     async def rebuild_if_old(self) -> None:
         """Convert this server's file if it has an earlier release's layout. It can be used meanwhile."""
         return

@@ -388,8 +388,9 @@ class DatabaseHistory(History):
         while dropped < size and (outputs := await self._read(methodcaller("oldest_outputs", job, since))):
             keys: list[ExecutionKey] = []
             stop = min(size, dropped + _DROPPED_BYTES_PER_TRANSACTION)
+            owners = await self._read(methodcaller("find_owners", [key for key, _ in outputs]))
             for key, stored in await self._read(partial(_of_finished, outputs)) if finished_only else outputs:
-                if dropped < stop and not (is_archive_key(key) and self.pins.holds(key)):
+                if dropped < stop and not (is_archive_key(key) and self.pins.holds(key.with_job(owners.get(key, job)))):
                     keys.append(key)
                     dropped += stored
             if keys:
@@ -399,10 +400,6 @@ class DatabaseHistory(History):
                 await self._write(partial(_drop_outputs, lasts))
             since = keys[-1][1] if keys else outputs[-1][0][1] + 1
         return dropped
-
-    async def finish_moves(self) -> None:
-        while await self._read(methodcaller("has_unfinished_moves")):
-            await self._write(methodcaller("continue_moves"))
 
     async def write_statistics(self, statistics: Sequence[JobStatistics]) -> None:
         if statistics:

@@ -161,13 +161,9 @@ class Tables(ABC):
         """Return the keys under which the outputs and archives of these executions are stored."""
         return [*executions, *await self.locate([*map(archive_key, executions)])]
 
-    async def has_unfinished_moves(self) -> bool:
-        """Return whether pieces have yet to follow their archive after `reassign`."""
-        return False
-
-    async def continue_moves(self) -> None:
-        """Let a few of those pieces follow."""
-        return
+    async def find_owners(self, stored: Collection[ExecutionKey]) -> dict[ExecutionKey, str]:
+        """Return the job to which `reassign` has given the pieces under each of these keys, if it has."""
+        return {}
 
     @abstractmethod
     async def read_tails(self, lengths: Mapping[ExecutionKey, int]) -> dict[ExecutionKey, tuple[int, list[Piece]]]:

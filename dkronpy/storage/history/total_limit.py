@@ -16,7 +16,7 @@ from dkronpy.storage.history.contract import History, HistoryError, HistoryFullE
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.disk_space import reserved_bytes
 from dkronpy.util.logs import FirstFailureLogger
-from dkronpy.util.periodic import aligned_delay, run_periodically
+from dkronpy.util.periodic import aligned_delay
 from dkronpy.util.tasks import start_critical_task
 
 log = logging.getLogger(__name__)
@@ -69,11 +69,6 @@ class TotalLimit:
         failures = FirstFailureLogger(log)
         async with asyncio.TaskGroup() as group:
             start_critical_task(group, self._rebuild(), "rebuilding the history")
-            warning = "can't finish moving the files of a renamed job, trying again"
-            moving = run_periodically(
-                self._history.finish_moves, _USUAL_INTERVAL_SECONDS, retry_on=HistoryError, warning=warning
-            )
-            start_critical_task(group, moving, "moving files")
             while True:
                 pause = _USUAL_INTERVAL_SECONDS
                 try:
@@ -85,7 +80,7 @@ class TotalLimit:
                 await asyncio.sleep(aligned_delay(pause) if pause == _USUAL_INTERVAL_SECONDS else pause)
 
     async def _rebuild(self) -> None:
-        """It is tried again and again, because a server may copy the file of a peer that runs the last release."""
+        """It is tried again and again, because a server may copy the file of a peer that has not converted it."""
         failures = FirstFailureLogger(log)
         backoff = Backoff(_FIRST_REBUILD_SECONDS, _MAX_REBUILD_SECONDS)
         while True:

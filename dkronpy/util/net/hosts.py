@@ -12,7 +12,7 @@ def join_host_port(host: str, port: int | str | None) -> str:
 def split_host_port(text: str, default_port: int | None = None) -> tuple[str, int]:
     """Return the host, without brackets, and the port. Raises ValueError, also if there is no port and no default.
 
-    Nodes of 0.2 announce IPv6 addresses without brackets, so the last number of `::1:6868` counts as its port."""
+    The last number of an IPv6 address without brackets, such as `::1:6868`, counts as its port."""
     host, _, port = text.rpartition(":")
     if port.isdecimal() and _is_host(host):
         return host.strip("[]"), int(port)

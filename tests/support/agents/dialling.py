@@ -61,7 +61,7 @@ async def connect_as(data_dir: Path, tags: dict[str, str] | None = None) -> Asyn
         identity.open_outbound_session() as session,
         identity.open_tunnel(session, me.urls[0], me.build_context(data_dir), me.servers) as tunnel,
     ):
-        await tunnel.send(Greeting(tags or {}))
+        await tunnel.send(Greeting(tags or {}, me.starts or ["first"]))
         answer = await tunnel.expect(Welcome | Denial)
         if isinstance(answer, Denial):
             raise DeniedError(answer.reason)

@@ -34,7 +34,7 @@ _REPLICATION_TABLES: Final = {
     "log_last": "number INTEGER NOT NULL, size INTEGER NOT NULL, digest BLOB NOT NULL",
 }
 """The extra tables of a replicated file. `log_place` has the file's position in the log. `log_part` holds the parts of
-incomplete batches. `log_last` identifies the newest entry; servers of 0.3.0 neither create nor update it."""
+incomplete batches. `log_last` identifies the newest entry; the files of 0.3.0 lack it."""
 _INVALID_CHANGE_ERRORS: Final = (ArithmeticError, LookupError, TypeError, ValueError, DataError, IntegrityError)
 """Errors that come from a change itself, and so are the same on every server."""
 

@@ -190,7 +190,7 @@ class Link(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     expires: TimeNs
     once: bool = False
     by: str = ""
-    """The owner's name. A server of 0.2.0 drops the fields after `uses` when it counts a use, but keeps this one."""
+    """The owner's name."""
     type: str = ""
     description: str = ""
     env: dict[str, str] = {}

@@ -80,7 +80,7 @@ class Enrolment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     trusts: str = ""
     """The id of the servers' certificate that it expects, if that is known."""
     start: str = ""
-    """The random id of the agent's process that was last admitted. Agents of 0.5.0 have none."""
+    """The random id of the agent's process that was last admitted, if that is known."""
     takeovers: int = 0
     """How often another copy of its disk has taken over."""
     epoch_offset: int = 0
@@ -90,7 +90,7 @@ class Enrolment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def is_other_disk(self, starts: Sequence[str]) -> bool:
         """Return whether a machine whose disk lists these starts is not the one that was last admitted."""
-        return bool(self.start and starts) and self.start not in starts
+        return bool(self.start) and self.start not in starts
 
 
 class Revocation(msgspec.Struct, frozen=True, gc=False):

@@ -182,7 +182,7 @@ class EnrolmentWriter(Writer):
                     old.presence, address=presence.address, announced=presence.announced, faults=presence.faults
                 ),
                 trusts=trusts,
-                start=starts[-1] if starts else "",
+                start=starts[-1],
                 takeovers=old.takeovers + old.is_other_disk(starts),
                 left=0,
             )

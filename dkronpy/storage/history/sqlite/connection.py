@@ -79,7 +79,6 @@ def migrate(connection: sqlite3.Connection, path: Path) -> None:
     stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
     if missing := [script for name, script in schema.UNVERSIONED_OBJECTS.items() if name not in stored]:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
-    connection.executescript(schema.RECONCILE_MOVES_SQL)
 
 
 def measure_growth(disk_free: int, disk_size: int) -> int:

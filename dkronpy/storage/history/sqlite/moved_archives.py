@@ -1,29 +1,16 @@
 """Gives archives to another job without touching them. SQLite writes a whole row again when its key changes.
 
-The table `moved_archive` has the key under which an archive's pieces are stored, and the job that now owns them. For a
-job in the trash, that is all. Otherwise the pieces follow later, because release 0.5.0 only looks for them under their
-owner's name. Pieces without an owner are deleted. Each server does that in its own file."""
+The table `moved_archive` has the key under which an archive's pieces are stored, and the job that now owns them."""
 
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from dkronpy.core.model.deleted_job import TRASH_MARK
 from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.files import archive_key
-from dkronpy.storage.history.bulk import delete_some, move_all, move_some
 from dkronpy.storage.history.sql.indexed_tables import IndexedTables
 from dkronpy.storage.history.sql.tables import KEY_COLUMNS, same_key
 
 _OWNER_COLUMNS: Final = {"owner": str, "grp": int, "attempt": int, "node": str}
-_SAME_EXECUTION_SQL: Final = same_key("moved", "other", ("grp", "attempt", "node"))
-# Two jobs often have the same run ids, and one may take the other's name. The first one's pieces then have to make way.
-_NEXT_SQL: Final = f"""
-    SELECT job, grp, attempt, node, owner FROM moved_archive AS moved
-    WHERE NOT EXISTS (SELECT 1 FROM moved_archive AS other WHERE other.job = moved.owner AND {_SAME_EXECUTION_SQL})
-    AND (NOT instr(owner, '{TRASH_MARK}')
-        OR EXISTS (SELECT 1 FROM moved_archive AS other WHERE other.owner = moved.job AND {_SAME_EXECUTION_SQL}))
-    LIMIT 1
-"""
 
 
 class TablesWithMovedArchives(IndexedTables):
@@ -54,13 +41,10 @@ class TablesWithMovedArchives(IndexedTables):
         if await self._has_moved_archives():
             await self._sql.delete("moved_archive", _OWNER_COLUMNS, [*map(archive_key, keys)])
 
-    async def has_unfinished_moves(self) -> bool:
-        return bool(await self._sql.fetch(_NEXT_SQL))
-
-    async def continue_moves(self) -> None:
-        for *columns, owner in await self._sql.fetch(_NEXT_SQL):
-            keys = [ExecutionKey(*columns)]
-            if await (move_some(keys, owner, self) if owner else delete_some(keys, self)):
-                return
-            await (move_all(keys, owner, self) if owner else self._sql.delete("output", KEY_COLUMNS, keys))
-            await self._sql.delete("moved_archive", KEY_COLUMNS, keys)
+    async def find_owners(self, stored: Collection[ExecutionKey]) -> dict[ExecutionKey, str]:
+        source, parameters = self._sql.inline_table(KEY_COLUMNS, list(stored))
+        rows = await self._sql.fetch(
+            f"SELECT wanted.*, owner FROM {source} {self._sql.join} moved_archive AS moved ON {same_key('moved')}",
+            **parameters,
+        )
+        return {ExecutionKey(*key): owner for *key, owner in rows}

@@ -6,8 +6,6 @@ which a job's records of skipped and missed runs are merged."""
 
 from typing import Final
 
-from dkronpy.core.model.deleted_job import TRASH_MARK
-
 # ---- The view `runs` in SQLite, for users' own queries.
 
 _CONTINUATION_HEX: Final = bytes(range(0x80, 0xC0)).hex()
@@ -80,21 +78,6 @@ TRIGGER_SQL: Final = f"coalesce({_field_sql('origin.type')}, {_field_sql('trigge
 """It is NULL for a fire of the schedule, because records omit defaults."""
 MIN_INDEXED_DELAY_NS: Final = 1_000_000_000
 IS_UNUSUAL_SQL: Final = f"({EXIT_CODE_SQL} <> 0 OR {DELAY_SQL} >= {MIN_INDEXED_DELAY_NS} OR {TRIGGER_SQL} NOTNULL)"
-
-
-# ---- Archives that are stored under another job's name: see `moved_archives.py`.
-
-
-def _has_execution_sql(job: str) -> str:
-    same = "grp = moved_archive.grp AND attempt = -1 - moved_archive.attempt AND node = moved_archive.node"
-    return f"EXISTS (SELECT 1 FROM execution WHERE job = moved_archive.{job} AND {same})"
-
-
-RECONCILE_MOVES_SQL: Final = f"""
-    DELETE FROM moved_archive WHERE {_has_execution_sql("job")} AND NOT {_has_execution_sql("owner")};
-    UPDATE moved_archive SET owner = '' WHERE instr(owner, '{TRASH_MARK}') AND NOT {_has_execution_sql("owner")};
-"""
-"""Release 0.5.0 doesn't know this table. It may have brought a job back from the trash, or purged it."""
 
 
 # ---- The tables of a history in SQLite.

@@ -2,8 +2,6 @@
 
 import hashlib
 import random
-import sqlite3
-from contextlib import closing
 from functools import partial
 
 import pytest
@@ -16,7 +14,7 @@ from dkronpy.storage.history import bulk
 from dkronpy.storage.history.archives import read_archive
 from dkronpy.storage.history.contract import HistoryFullError, RetentionPolicy
 from dkronpy.storage.history.total_limit import TotalLimit
-from tests.integration.storage.history.conftest import SECOND, T0, FixedPins, piece, ran, sqlite
+from tests.integration.storage.history.conftest import SECOND, T0, FixedPins, piece, ran
 from tests.integration.storage.history.test_retention import kept, prune
 
 DATA = random.Random(0).randbytes(600_000)
@@ -81,10 +79,8 @@ async def test_large_output_and_files_move_and_go_in_small_steps(make_with_files
             assert [await read(history, run, new) for run in runs] == [DATA] * 2
             with pytest.raises(FilesError):
                 await read(history, runs[0], old)
-        await history.finish_moves()
-        assert ([*await history.measure_outputs()], await read(history, runs[1], "c")) == (["c"], DATA)
         assert (await history.read_output(*runs[0].key.with_job("c"))).data == b"printed" + DATA
-        assert len(steps) > 20
+        assert len(steps) >= 16  # SQLite only moves the output, and leaves the archives where they are.
         await history.move([run.key.with_job("c") for run in runs], "c~deleted-2")
         assert max(steps) < 135_000  # Pieces aren't split.
         steps.clear()
@@ -97,12 +93,11 @@ async def test_a_job_takes_the_name_of_a_deleted_job_with_the_same_run_ids(make_
         old, new = await leave_files(history), await leave_files(history, "b", data=DATA[::-1])
         await history.move([old.key], "a~deleted-1")
         await history.move([new.key], "a")
-        for _ in range(2):
-            assert [await read(history, old, job) for job in ("a~deleted-1", "a")] == [DATA, DATA[::-1]]
-            await history.finish_moves()
-        assert "b" not in await history.measure_outputs()
+        assert [await read(history, old, job) for job in ("a~deleted-1", "a")] == [DATA, DATA[::-1]]
         await history.delete("a~deleted-1", until=T0)
         assert await read(history, new, "a") == DATA[::-1]
+        await history.delete("a", until=T0)
+        assert await history.measure_outputs() == {}
 
 
 async def test_an_upload_goes_on_under_a_new_name(make_with_files) -> None:
@@ -111,9 +106,20 @@ async def test_an_upload_goes_on_under_a_new_name(make_with_files) -> None:
         await history.write_output(OutputChunk(*archive_key(run.key.with_job("a")), 0, DATA[:400_000]))
         await history.write_output(OutputChunk(*archive_key(run.key), 310_000, DATA[310_000:]))
         await history.move([run.key.with_job("a")], "b")
-        for _ in range(2):
-            assert await read(history, run) == DATA
-            await history.finish_moves()
+        assert await read(history, run) == DATA
+
+
+async def test_the_total_limit_spares_the_pinned_files_of_a_renamed_job(make_with_files) -> None:
+    async with make_with_files() as history:
+        run = await leave_files(history)
+        await history.move([run.key], "b")
+        history.pins = pins = FixedPins(b=[T0, T0 + 1])
+        await TotalLimit(history, 1000).check()
+        assert await read(history, run, "b") == DATA
+        pins.pinned.clear()
+        await TotalLimit(history, 1000).check()
+        with pytest.raises(FilesError):
+            await read(history, run, "b")
 
 
 @pytest.mark.parametrize("limit", [{"count": 1}, {"age": 1}, {"size": 1}])
@@ -167,16 +173,3 @@ async def test_a_bundle_lists_the_last_attempt_of_each_node(make_with_files) -> 
         await history.write([failed, *last], [])
         bundle = files.bundle_archives(archives := [one.archive for one in last])
         assert await files.unbundle(partial(read_archive, history, "a", bundle), bundle) == archives
-
-
-async def test_a_file_returns_from_a_release_that_knows_no_moved_archives(path) -> None:
-    async with sqlite(path) as history:
-        undeleted, purged = await leave_files(history, "a"), await leave_files(history, "b")
-        for run in (undeleted, purged):
-            await history.move([run.key], f"{run.job}~deleted-1")
-    with closing(sqlite3.connect(path, autocommit=True)) as connection:
-        connection.execute("UPDATE execution SET job = 'a' WHERE job = 'a~deleted-1'")
-        connection.execute("DELETE FROM execution WHERE job = 'b~deleted-1'")
-    async with sqlite(path) as history:
-        await history.finish_moves()
-        assert (await read(history, undeleted), await history.measure_outputs()) == (DATA, {"a": len(DATA)})

@@ -48,13 +48,11 @@ def test_a_backlog_is_sent_as_fast_as_it_is_stored(size, window):
     assert not node.reporter.executions
 
 
-def test_a_new_leader_is_not_flooded_when_it_answers_repeated_results():
+def test_a_new_leader_is_not_flooded():
     node = BusyNode(200)
     node.parts.clear()
     node.reporter.resend_results()
     node.reporter.resend_output()
-    for key in node.reporter.executions:
-        node.reporter.on_output_stored(key, 0)
     assert len(node.parts) == MAX_PARTS_IN_FLIGHT
     assert node.parts[0].waiting == 199
 

@@ -67,14 +67,6 @@ async def test_two_standbys_get_every_change_although_responses_are_lost(east, m
     assert complete > 30
 
 
-async def test_release_0_3_0_gets_everything_in_one_response(east, monkeypatch) -> None:
-    monkeypatch.setattr(feed, "MAX_SORTED_PER_READ", 1)
-    for name in "abc":
-        await write(east, **{name: "ann"})
-    response = ask(SyncResponder(east.mirror), 0)
-    assert (len(response.records), response.whole, response.more) == (3, True, False)
-
-
 @pytest.mark.parametrize("event", ["nothing", "restart", "new revisions", "many deletions", "long silence"])
 async def test_a_copy_resumes_only_if_the_server_has_followed_the_store_since(east, monkeypatch, event) -> None:
     responder = SyncResponder(east.mirror)

@@ -15,7 +15,7 @@ def test_there_and_back(host, text):
 
 
 @pytest.mark.parametrize("host", ["::1", "::", "fd00::1:5", "2001:db8:1:2:3:4:5:6"])
-def test_addresses_that_older_nodes_announce(host):
+def test_ipv6_addresses_without_brackets(host):
     assert split_host_port(f"{host}:6868") == (host, 6868)
 
 
