@@ -21,7 +21,8 @@ pytestmark = pytest.mark.needs("libfaketimeMT.so.1")
 
 CLUSTERS = [release for release in RELEASES if (release / "cluster.tar.gz").exists()]
 MOVING = {"next", "running", "updated_at", "status", "last_success", "last_error", "last_missed", "usual_seconds"}
-"""Fields that change as time passes, and as late fires are caught up."""
+MOVING |= {"waiting", "blocked_by"}
+"""Fields that change as time passes, as late fires are caught up, and as a restore gives up queued runs."""
 COUNTING = {"success_count", "error_count", "missed_count"}
 
 

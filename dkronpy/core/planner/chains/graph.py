@@ -82,7 +82,7 @@ def find_broken_ancestors(
         return blockers
     steps = [*filter(None, map(job_of, cache))]
     if not any(step.ephemeral or step.expires_at for step in steps):
-        return blockers  # No step has an end, so every why_not still leads to the job.
+        return blockers  # No step has an end, so every blocker still leads to the job.
     outages = {name: outage for name in blockers if (outage := state_of(name).outage)}
     return frozenset(name for name in outages if name in _find_reachable_ancestors(job, steps, outages[name], is_spent))
 

@@ -76,7 +76,7 @@ def _send_retry(scheduler: SchedulerState, batch: Batch, retry: Execution, now: 
 def resend_dispatches(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
     """Send the dispatches that their nodes don't have, unless it is too late."""
     resend = scheduler.inbox.resend
-    # A node's answer may still wait in the inbox. It will reassign the execution, so sending the dispatch again would
+    # A node's refusal may still wait in the inbox. It will reassign the execution, so sending the dispatch again would
     # start it on two nodes.
     reported = {report.key for report in scheduler.inbox.ended} if resend else ()
     while resend and batch.has_room(Cost.RESULT, scheduler.runs.of_execution(next(iter(resend)))):
