@@ -25,10 +25,8 @@ _SCRIPTS: Final = ("script", "script_file")
 """These may stand there, too. They are moved once a file that they name has been read."""
 ALL_OPTIONS: Final = (*OPTIONS, *_SCRIPTS)
 _SHORT_FIELDS: Final = frozenset((*ALL_OPTIONS, "description", "$schema"))
-_WORK: Final = ("command", "url", *_SCRIPTS)
-_DETAILS: Final = tuple(option for option in OPTIONS if option not in _WORK)
-_UNUSED_DETAILS: Final = {"shell": ("method", "headers", "body"), "http": ("env", "cwd"), "external": _DETAILS}
-"""By executor, the defaults that are meant for other jobs."""
+WORK_OPTIONS: Final = ("command", "url", *_SCRIPTS)
+_DETAILS: Final = tuple(option for option in OPTIONS if option not in WORK_OPTIONS)
 _STARTERS: Final = ("schedule", "schedules", "depends_on", "parent_job")
 FIRST_STEP_FIELDS: Final = (
     *_STARTERS, "spread", "calendars", "blackouts", "hash", "hash_id", "starts_at", "expires_at", "catchup",
@@ -82,7 +80,7 @@ def expand_job(job: Mapping[str, Any]) -> Fields:
         config.setdefault("shell", True)
     if executor == "http" and job.get("url") is not None and config:
         config.setdefault("method", "GET" if config.get("body") is None else "POST")
-    if any(map(job.get, _WORK)) and _is_manual(job):
+    if any(map(job.get, WORK_OPTIONS)) and _is_manual(job):
         expanded["schedule"] = "@manually"
     if intended := job.get("intended"):
         fields: list[Any] = intended if isinstance(intended, list) else [intended]
@@ -113,7 +111,7 @@ def _is_manual(job: Mapping[str, Any]) -> bool:
 def _nest(part: Part, options: Sequence[str]) -> Fields:
     """Move these options to `executor_config`. Raises ShortFormError if any fields of the part contradict."""
     path, fields = part
-    if not fields.get("executor") and len(work := [name for name in _WORK if fields.get(name) is not None]) > 1:
+    if not fields.get("executor") and len(work := [name for name in WORK_OPTIONS if fields.get(name) is not None]) > 1:
         raise ShortFormError((*path, work[1]), f"can't be combined with {work[0]}: remove one, or write two steps")
     moved = {name: fields[name] for name in options if fields.get(name) is not None}
     rest = {name: value for name, value in fields.items() if name not in options}
@@ -157,7 +155,7 @@ def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
     if "steps" not in job.fields:
         _refuse(job, ("step",), "unknown field; did you mean steps?")
         return [_combine([job, *outer])]
-    _refuse(job, _WORK, "can't be combined with steps: make it a step")
+    _refuse(job, WORK_OPTIONS, "can't be combined with steps: make it a step")
     _refuse(job, ("on",), "is for a step that follows others: move it there")
     chain = _name_of(job)
     steps = _steps_of(job)
@@ -277,12 +275,8 @@ def _combine(parts: Sequence[Part]) -> FileJob:
     for part in reversed(parts):
         _check_options(part, ALL_OPTIONS)
         job = _override(job, part)
-    own = parts[0].fields
-    if len(parts) > 1:
-        unused = [name for name in _UNUSED_DETAILS.get(_find_executor(job), ()) if not _has_option(own, name)]
-        job["executor_config"] = _without(_options_of(job), unused)
-        if "same_node" not in own and not (job.get("depends_on") or job.get("parent_job")):
-            job.pop("same_node", None)
+    if "same_node" not in parts[0].fields and not (job.get("depends_on") or job.get("parent_job")):
+        job.pop("same_node", None)
     is_manual = _is_manual(job)
     return FileJob(expand_job(job | {"schedule": "@manually"} if is_manual else job), parts, "", is_manual)
 
@@ -303,8 +297,8 @@ def _override(outer: Fields, part: Part) -> Fields:
             if not isinstance(fields["notify"], dict):
                 fields["notify"] = {"to": fields["notify"]}
     replaced = [name for name in _DETAILS if name in part.fields and part.fields[name] is None]
-    if any(_has_option(own, name) for name in _WORK):
-        replaced += _WORK
+    if any(_has_option(own, name) for name in WORK_OPTIONS):
+        replaced += WORK_OPTIONS
     outer = _without(outer, replaced) | {"executor_config": _without(_options_of(outer), replaced)}
     for name in ("env", "headers"):
         values = [_options_of(fields).get(name) for fields in (outer, own)]

@@ -1,15 +1,19 @@
 """Reads the files of `dkron apply`, tells jobs from other documents, and knows which fields belong in a file."""
 
+import functools
 import json
 import os
 import re
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
+import msgspec
+
 from dkronpy.client import Job
 from dkronpy.console.context import CommandContext, UsageError, as_usage_error
 from dkronpy.console.scripts import embed_script, find_local_file
 from dkronpy.console.terminal import ProgressLine
+from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.options.script_fields import expand_script
 from dkronpy.util.plain_text import join_names
 
@@ -47,22 +51,34 @@ class FileObject(NamedTuple):
         return ", ".join((self.source, *places))
 
 
-def read_files(context: CommandContext, names: Sequence[str], *, strict: bool = False) -> list[FileObject]:
+def read_files(
+    context: CommandContext, names: Sequence[str], *, strict: bool = False, offline: bool = False
+) -> list[FileObject]:
     """Return the objects in these files and directories. Jobs are in the long form, with the scripts that they name.
     Raises CommandError, with `strict` also for a warning."""
     from dkronpy.console.files import list_document_files
+    from dkronpy.features.documents.unused_defaults import without_unused_defaults
+
+    @functools.cache
+    def ask_server(executor: str) -> PluginDescription | None:
+        found = () if offline else context.client.executors()
+        return next((msgspec.convert(each, PluginDescription) for each in found if each["name"] == executor), None)
+
+    def complete(document: FileObject, folder: str) -> FileObject:
+        if document.written is None:
+            return document
+        job = without_unused_defaults(document.written, ask_server)
+        return _with_script(context, document._replace(value=job), folder, strict=strict)
 
     files = [file for name in names for file in list_document_files(name)]
     problems: list[str] = []
     found = [(document, os.path.dirname(file)) for file in files for document in _read_file(file, problems)]
     if problems:
         raise UsageError("the files have errors", [*dict.fromkeys(problems)])
-    return [_with_script(context, document, folder, strict=strict) for document, folder in found]
+    return [complete(document, folder) for document, folder in found]
 
 
 def _with_script(context: CommandContext, document: FileObject, folder: str, *, strict: bool) -> FileObject:
-    if document.written is None:
-        return document
     try:
         job = embed_script(document.value, folder)
     except UsageError as error:

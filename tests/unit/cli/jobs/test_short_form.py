@@ -251,3 +251,31 @@ def test_put_job_refuses_what_is_ambiguous(client, fields, problem):
     with pytest.raises(ValueError, match=problem):
         client.put_job({"name": "a", "schedule": "@daily", "command": "date", **fields})
     assert client.jobs() == []
+
+
+def test_a_step_only_inherits_the_options_that_its_executor_has(client, apply):
+    chain = """\
+name: etl
+env: {STAGE: live}
+cwd: /srv
+timeout: 1m
+executor_config: {nice: 5}
+steps:
+  - {name: shell, command: x}
+  - {name: call, url: "http://shop.test/"}
+  - {name: query, executor: sql, executor_config: {url: "sqlite:/a.db", statement: SELECT 1}}
+  - {name: container, executor: docker, executor_config: {image: a}}
+"""
+    result = apply(chain)
+    assert result.code == 0, result.err
+    inherited = {"env", "cwd", "timeout", "nice"}
+    steps = {name: client.job(f"etl-{name}")["executor_config"] for name in ("shell", "call", "query", "container")}
+    assert {name: inherited & config.keys() for name, config in steps.items()} == {
+        "shell": inherited,
+        "call": {"timeout"},
+        "query": {"timeout"},
+        "container": {"env", "timeout"},
+    }
+    # Neither a step's own option nor one that was never right is dropped.
+    assert mentions(apply(chain.replace("executor: sql,", "executor: sql, cwd: /a,")).err, "cwd…unknown")
+    assert mentions(apply(chain.replace("nice: 5", "user: bob")).err, "user…unknown")
