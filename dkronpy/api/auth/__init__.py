@@ -5,6 +5,6 @@ user. `link_owners.py` checks that the owner of a signed link still has access, 
 users still exist. `base/access.py` checks the route's permission, and `base/visibility.py` hides other teams' jobs.
 `base/context.py` hides channels, groups and nodes.
 
-Responses leave out secret options (`core/options/hidden_options.py`), and `jobs/validation.py` restores them when a job
-is written back. Each commit includes an audit event with the old and new values. For a job, the event only names the
-job's version, from which `jobs/audit_log.py` reads the values."""
+Responses leave out secret options (`core/options/hidden_options.py`), and `jobs/kept_fields.py` restores them when a
+job is written back. Each commit includes an audit event with the old and new values. For a job, the event only names
+the job's version, from which `jobs/audit_log.py` reads the values."""

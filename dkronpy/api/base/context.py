@@ -10,7 +10,7 @@ from aiohttp.web import Request
 from dkronpy.api.base.access import caller, require_writable
 from dkronpy.api.base.execution_reader import ExecutionReader
 from dkronpy.api.base.job_json import ExtraFields, JobJsonCache
-from dkronpy.api.base.known_names import KnownNames, MatchingNames, calendar_names, find_relation_errors, names_in
+from dkronpy.api.base.known_names import KnownNames, MatchingNames, calendar_names, names_in
 from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.schemas import ToldSchema
 from dkronpy.api.base.services import Services
@@ -117,14 +117,11 @@ class ApiContext:
 
     def known_names(self, request: Request, permission: Permission = Permission.EDIT) -> KnownNames:
         """Return what the jobs of the request's caller may name. `permission` is as for `usable_secrets`."""
-        visibility = self.visibility(request)
-        scope = self.scope_of(visibility)
+        scope = self.scope(request)
         mirror = self.services.mirror
         known = names_in(mirror, scope.possible_channels(self.channels), keeps_files=self.services.history.keeps_files)
         return known._replace(
-            groups=scope.possible_groups(known.groups),
-            secrets=self.usable_secrets(request, permission),
-            parents=lambda job: find_relation_errors(mirror, job, visibility.sees_parent),
+            groups=scope.possible_groups(known.groups), secrets=self.usable_secrets(request, permission)
         )
 
     def jobs_marked(self, mark: str) -> set[str]:

@@ -1,18 +1,15 @@
 """What a job may refer to: the calendars, channels and other things that the cluster has."""
 
 from collections.abc import Callable, Collection, Container, Iterable, Iterator
-from functools import partial
 from typing import Final, NamedTuple
 
 from dkronpy.core.model.auth.credentials import find_job_secrets, unknown_secret_message
 from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
-from dkronpy.core.model.graph_checks import JobGraph, find_graph_errors
+from dkronpy.core.model.graph_checks import JobGraph
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.outage import OWNER_CHANNEL
 from dkronpy.core.model.references import may_have_references, unknown_channel_message
 from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.writers.jobs import parent_errors
-from dkronpy.storage.catalog.writing import JobError
 from dkronpy.util.missing import missing_message
 
 
@@ -26,14 +23,8 @@ class KnownNames(NamedTuple):
     secrets: Container[str]
     variables: Collection[str] | None
     """The variables of the cluster's settings. With None, a job may use any, but no `$NAME` is taken for one."""
-    parents: Callable[[Job], Iterable[JobError]]
-    """Returns the errors in a job's relations to other jobs."""
     keeps_files: bool
     """Whether the history can keep the files of runs."""
-
-    def for_batch(self) -> KnownNames:
-        """Return the names for jobs that come together. Their parents can only be checked once all have been read."""
-        return self._replace(parents=_accept_parents)
 
 
 class MatchingNames:
@@ -48,14 +39,8 @@ class MatchingNames:
         return self._test(str(name))
 
 
-def _accept_parents(_job: Job) -> Iterable[JobError]:
-    return ()
-
-
 ALL_NAMES: Final = MatchingNames(lambda _: True)
-ANY_NAMES: Final[KnownNames] = KnownNames(
-    ALL_NAMES, ALL_NAMES, ALL_NAMES, ALL_NAMES, ALL_NAMES, None, _accept_parents, keeps_files=True
-)
+ANY_NAMES: Final[KnownNames] = KnownNames(ALL_NAMES, ALL_NAMES, ALL_NAMES, ALL_NAMES, ALL_NAMES, None, keeps_files=True)
 """For checks without a cluster, and for backups, whose jobs may come before what they name."""
 
 
@@ -68,7 +53,6 @@ def names_in(mirror: Mirror, channels: Container[str], *, keeps_files: bool) -> 
         mirror.roles,
         mirror.secrets,
         _variable_names(mirror),
-        partial(find_relation_errors, mirror),
         keeps_files,
     )
 
@@ -79,16 +63,6 @@ def _variable_names(mirror: Mirror) -> Collection[str]:
 
 def graph_of(mirror: Mirror) -> JobGraph:
     return JobGraph(mirror.definitions, mirror.dependents, mirror.chains, _variable_names(mirror))
-
-
-def find_relation_errors(
-    mirror: Mirror, job: Job, can_see: Callable[[str, str], bool] = lambda _job, _other: True
-) -> Iterable[JobError]:
-    """`can_see(job, other)` says whether the job's author may know of another job."""
-    if not (job.parents or job.chain or job.name in mirror.dependents):
-        return ()
-    found = find_graph_errors(graph_of(mirror), {job.name: job}, partial(can_see, job.name))
-    return [*parent_errors(mirror, job, can_see)] or [JobError(error.field, error.message) for error in found]
 
 
 def with_names(known: Container[str], more: Iterable[str]) -> Container[str]:
@@ -123,4 +97,3 @@ def find_unknown_names(job: Job, old: Job | None, known: KnownNames) -> Iterator
     if may_have_references(job):
         used = find_job_secrets(job)
         yield from ((field, unknown_secret_message(name)) for field, name in used if name not in known.secrets)
-    yield from ((error.field, str(error)) for error in known.parents(job))

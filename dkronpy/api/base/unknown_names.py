@@ -15,7 +15,6 @@ from dkronpy.api.base.requests import SAFE_METHODS, is_conditional, route_patter
 from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.core.model import unknown_fields
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.model.job import Job
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import SpecError
 
@@ -51,7 +50,7 @@ def is_dkron_route(method: str, path: str) -> bool:
     return method in _DKRON_METHODS.get(path, "").split()
 
 
-def _is_tolerant(request: Request) -> bool:
+def is_tolerant(request: Request) -> bool:
     # Programs for Dkron send no conditional requests. The dashboard and the command line do.
     if "handling=strict" in request.headers.get("Prefer", "") or is_conditional(request):
         return False
@@ -73,7 +72,7 @@ def check_parameters(request: Request, known: Collection[str], in_body: Collecti
             errors.append((name[:80], f"unknown parameter; send {field} in the JSON body"))
         elif meant:
             errors.append((name[:80], f"unknown parameter; {unknown_fields.describe_fix(stem, names[meant])}"))
-        elif limits_write or not _is_tolerant(request):
+        elif limits_write or not is_tolerant(request):
             errors.append((name[:80], f"unknown parameter; this route has {', '.join(sorted(known)) or 'none'}"))
     if errors:
         raise SpecError(errors)
@@ -84,13 +83,10 @@ def _pattern_of(parameter: str) -> str:
     return f"{stem}[KEY]" if key[1:].endswith("]") else parameter
 
 
-def check_fields(
-    request: Request, record: type[Document] | None, data: object, also: Collection[str], old: Job | None = None
-) -> None:
-    """Raise SpecError for the fields of a body that are neither in the `record` nor among `also`. If the body is a job,
-    it may keep the unknown options of the `old` one."""
-    if unknown := unknown_fields.find_unknown_fields(record, data, also):
-        if _is_tolerant(request):
-            unknown = unknown_fields.find_unknown_fields(record, data, also, only_near_misses=True)
-        if errors := [problem for problem in unknown if old is None or not unknown_fields.has_option(old, problem[0])]:
-            raise SpecError(errors)
+def check_fields(request: Request, record: type[Document] | None, data: object, also: Collection[str]) -> None:
+    """Raise SpecError for the fields of a body that are neither in the `record` nor among `also`."""
+    unknown = unknown_fields.find_unknown_fields(record, data, also)
+    if unknown and is_tolerant(request):
+        unknown = unknown_fields.find_unknown_fields(record, data, also, only_near_misses=True)
+    if unknown:
+        raise SpecError(unknown)

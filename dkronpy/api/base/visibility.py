@@ -27,7 +27,7 @@ class Visibility:
     """The jobs that a caller may see."""
 
     def __init__(self, mirror: Mirror, access: Access) -> None:
-        self._mirror = mirror
+        self.mirror = mirror
         # The original is this object's weak key in `VisibilityCache`, so a reference to it would keep both alive.
         self.access = Access(access.roles)
         self.unlimited = access.allows(Permission.VIEW_ALL)
@@ -42,28 +42,28 @@ class Visibility:
     @property
     def jobs(self) -> Mapping[str, Versioned[Job]]:
         """The existing jobs that the caller may see. They are listed on first use, which `get_job` avoids."""
-        jobs = self._mirror.jobs
+        jobs = self.mirror.jobs
         if self.unlimited:
             return jobs
         # When the store moves, its revisions change although no job does.
-        if self._jobs is None or self._numbering != self._mirror.numbering:
-            self._numbering = self._mirror.numbering
-            covered = map(self._mirror.job_index.find, self.access.roles)
+        if self._jobs is None or self._numbering != self.mirror.numbering:
+            self._numbering = self.mirror.numbering
+            covered = map(self.mirror.job_index.find, self.access.roles)
             self._jobs = {job.name: jobs[job.name] for job in chain.from_iterable(covered)}
         return self._jobs
 
     def get_job(self, name: str) -> Versioned[Job] | None:
         """Return the job of that name, if it exists and the caller may see it."""
-        stored = self._mirror.jobs.get(name)
+        stored = self.mirror.jobs.get(name)
         return stored if stored is not None and self.sees_version(stored.value) else None
 
     def in_flight(self) -> list[Execution]:
         """Return the visible executions that have not ended, including those of trials and deleted jobs."""
         visible = self.jobs
-        existing = self._mirror.jobs
+        existing = self.mirror.jobs
         return [
             stored.value
-            for name, executions in self._mirror.executions.items()
+            for name, executions in self.mirror.executions.items()
             if name in visible or (name not in existing and self.sees(name))
             for stored in executions.values()
             if not stored.value.state.is_final
@@ -79,13 +79,13 @@ class Visibility:
         """Like `names`, with all deleted jobs that still have a history. Check their runs with `allows_run`."""
         if (names := self.names) is None:
             return None
-        mirror = self._mirror
+        mirror = self.mirror
         return names.union(name for name in (*mirror.notable_states, *mirror.unadopted) if name not in mirror.jobs)
 
     @property
     def outages(self) -> Set[str]:
         """The names of the visible jobs that have failed and not worked since."""
-        return self._mirror.outages if self.unlimited else self._mirror.outages & self.jobs.keys()
+        return self.mirror.outages if self.unlimited else self.mirror.outages & self.jobs.keys()
 
     @property
     def names_with_output(self) -> frozenset[str] | None:
@@ -122,14 +122,14 @@ class Visibility:
         if self.all_output:
             return replace(job, private_parents=())
         # A parent that doesn't exist yet is created by the same request.
-        steps = self._mirror.chains.steps_of(job).values()
+        steps = self.mirror.chains.steps_of(job).values()
         sources = {*job.parents, *(name for step in steps for name in (step.name, *step.parents))} - {job.name}
-        hidden = self.with_hidden_output(name for name in sources if name in self._mirror.jobs)
+        hidden = self.with_hidden_output(name for name in sources if name in self.mirror.jobs)
         return replace(job, private_parents=tuple(sorted(hidden)))
 
     def sees_parent(self, job: str, parent: str) -> bool:
         """Whether the caller may know that a job has this parent. Their own job may have one that they don't see."""
-        stored = self._mirror.jobs.get(job)
+        stored = self.mirror.jobs.get(job)
         return self.sees(parent) or (stored is not None and parent in stored.value.parents and self.sees(job))
 
     def redact_outage(self, job: str, outage: Outage) -> Outage:
@@ -142,9 +142,9 @@ class Visibility:
         """Return the job's dependents, and the broken ancestors that block it, which the caller may not see."""
         if self.unlimited:
             return _NO_JOBS
-        stored = self._mirror.jobs.get(name)
-        blocking = _NO_JOBS if stored is None else find_blocking_ancestors(self._mirror, stored.value)
-        return frozenset(job for job in (*self._mirror.dependents.get(name, ()), *blocking) if not self.sees(job))
+        stored = self.mirror.jobs.get(name)
+        blocking = _NO_JOBS if stored is None else find_blocking_ancestors(self.mirror, stored.value)
+        return frozenset(job for job in (*self.mirror.dependents.get(name, ()), *blocking) if not self.sees(job))
 
     def redact_edits(self, edits: Sequence[Edit]) -> list[Edit]:
         """Return a job's edits without the definitions that the caller may not see. Such edits look like deletions."""
@@ -155,7 +155,7 @@ class Visibility:
         return self.unlimited or job is None or self.access.allows(Permission.VIEW, job.name, job)
 
     def allows(self, permission: Permission, name: str) -> bool:
-        return self.access.allows(permission, *subject_of_roles(self._mirror, name))
+        return self.access.allows(permission, *subject_of_roles(self.mirror, name))
 
     def update(self, name: str) -> None:
         """Update the cache after the job of this name has changed."""

@@ -1,11 +1,9 @@
 """POST /v1/apply: validates many jobs, and writes the jobs that are new or differ from their stored versions."""
 
 import asyncio
-from collections import ChainMap
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from functools import partial
-from itertools import chain, islice
+from itertools import chain
 from operator import attrgetter
 from typing import Annotated, Any, Final, Literal
 
@@ -15,22 +13,22 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from dkronpy.api.base.access import author_of, caller, forbidden
-from dkronpy.api.base.context import ApiContext, CallerScope
+from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.describe import JsonObject, MediaTypes, array_of, schema_ref
-from dkronpy.api.base.known_names import KnownNames, with_names
+from dkronpy.api.base.known_names import with_names
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode_bulk, read_body
 from dkronpy.api.base.responses import FieldErrorSchema, HttpError, encode, to_problem
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs import apply_plan, validation
-from dkronpy.api.jobs.apply_chains import ChainReplacement, refuse_together, with_chain_fields
+from dkronpy.api.jobs.admission import FILE_FIELDS, Admission, order_in_batches
+from dkronpy.api.jobs.apply_chains import refuse_together
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.calendars import parse_calendar
 from dkronpy.api.jobs.dialects import Dialect
-from dkronpy.api.jobs.file_checks import check_job
-from dkronpy.api.jobs.placement import Placements, PlacementSchema, node_warnings, with_default_nodes
+from dkronpy.api.jobs.doors import admit_all, door_of
+from dkronpy.api.jobs.placement import Placements, PlacementSchema, node_warnings
 from dkronpy.api.jobs.rename import check_rename, rename_job
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
@@ -43,9 +41,8 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.document import diff_documents
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.scalars import object_or_empty
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError, OwnedByDirectoryError
+from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
@@ -161,12 +158,15 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         await response.write(b"]" if batches else b"[]")
         return response
 
-    async def _validate(self, request: Request, body: ApplyRequest) -> tuple[dict[str, JobPlan], list[list[str]]]:
+    async def _admit(self, request: Request, body: ApplyRequest) -> Admission:
         permission = Permission.VIEW if body.dry_run else Permission.EDIT
         for name in body.secrets:
             check_secret_access(request, name, permission)
-        known = self._context.known_names(request, permission)
-        known = known._replace(
+        door = door_of(self._context, request, Dialect.OWN, permission)
+        door.request, door.other_fields, known = body, FILE_FIELDS, door.known
+        if not caller(request).access.allows(Permission.EDIT):  # A reader's dry run shows what an editor's would.
+            door.refusals = lambda _old, _new: ()
+        door.known = known._replace(
             calendars=with_names(known.calendars, body.calendars),
             channels=with_names(known.channels, body.channels),
             groups=with_names(known.groups, body.groups),
@@ -174,7 +174,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             secrets=with_names(known.secrets, body.secrets),
             variables={*(known.variables or ()), *body.variables},
         )
-        return await validate_jobs(self._context, self._visibility_of(request), body.jobs, known)
+        return await admit_all(body.jobs, door)
 
     async def _plan(
         self,
@@ -187,41 +187,35 @@ class ApplyRoutes(ContextResource, tag="jobs"):
     ) -> list[list[JobPlan]]:
         """Return what to do, in batches to be written one after the other. Raises SpecError."""
         visibility = self._visibility_of(request)
-        scope = self._context.scope_of(visibility)
         # `others` are the stored jobs that the request doesn't name. They are copied before the validation, so that a
         # job that somebody applies in the meantime is not pruned.
         others: dict[str, Versioned[Job]] = {} if preview and not body.prune else {**visibility.jobs}
-        plans, batches = await self._validate(request, body)
-        for name, plan in plans.items():
+        admission = await self._admit(request, body)
+        plans, replaced = admission.plans, admission.removals
+        for name, plan in chain(plans.items(), replaced.items()):
             others.pop(plan.former_name or name, None)
-        replacement = ChainReplacement(body, plans, self._mirror, visibility)
-        replaced = replacement.plan_removals()
-        for name in replaced:
-            others.pop(name, None)
         written = {*plans, *replaced, *(plan.former_name for plan in plans.values())}
+        warnings_about_nodes = node_warnings(self._services)
         async for plan in cooperatively(plans.values()):
             plan.written_with = written
-            _choose_action(plan, body.applied_set)
-            self._check_allowed(request, scope, plan, audited=not preview)
+            self._check_allowed(request, plan, audited=not preview)
             apply_plan.warn_about_sets(plan, others)
-            if not preview:
-                plan.warnings += [FieldErrorSchema(*each) for each in placements.warnings(plan.job)]
+            for warning in (*warnings_about_nodes(plan.job), *(() if preview else placements.warnings(plan.job))):
+                plan.warn(*warning)
         await apply_plan.warn_about_lookalikes(plans, others)
         await self._warn_about_last_fires(plans.values(), exclusions or self._context.exclusions)
-        removals: dict[str, JobPlan] = {}
-        if body.prune:
-            removals = apply_plan.plan_removals(body, others)
-            if errors := [*apply_plan.find_removal_errors(body, plans, removals, self._mirror, visibility)]:
-                raise SpecError([("prune", error) for error in errors[: validation.MAX_ERRORS]])
-        if conflicts := [*islice(replacement.find_errors(removals if body.delete else ()), validation.MAX_ERRORS)]:
-            indexes = {name: index for index, name in enumerate(plans)}
-            raise SpecError([(f"jobs.{indexes[job]}.{field}".rstrip("."), text) for job, field, text in conflicts])
+        removals = apply_plan.plan_removals(body, others) if body.prune else {}
+        if removals and (errors := [*apply_plan.find_removal_errors(body, plans, removals, visibility)]):
+            raise SpecError([("prune", error) for error in errors[: validation.MAX_ERRORS]])
+        scope = self._context.scope_of(visibility)
+        async for plan in cooperatively(removals.values() if visibility.access.allows(Permission.EDIT) else ()):
+            plan.refusals = scope.refusals(plan.old, plan.job)
         removals |= replaced
-        async for plan in cooperatively(removals.values()):
-            self._check_allowed(request, scope, plan, audited=not preview)
+        for plan in removals.values():
+            self._check_allowed(request, plan, audited=not preview)
         refuse_together([*plans.values(), *replaced.values()])
         # Dependents go first, because a parent can't be deleted before them.
-        batches += reversed(validation.order_in_batches({name: plan.job for name, plan in removals.items()}, None))
+        batches = [*admission.batches, *reversed(order_in_batches(removals))]
         if body.strict:
             apply_plan.require_no_warnings(plans, removals)
         for plan in chain(plans.values(), removals.values()):
@@ -239,25 +233,23 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             for warning in validation.find_last_fire_warnings(replace(plan.job, since=self._now()), exclusions):
                 plan.warn(*warning)
 
-    def _check_allowed(self, request: Request, scope: CallerScope, plan: JobPlan, *, audited: bool) -> None:
-        """Refuse what the caller can't do. The limits of roles are not checked for a caller who may only read."""
+    def _check_allowed(self, request: Request, plan: JobPlan, *, audited: bool) -> None:
         name = plan.job.name
-        writes = plan.action != "unchanged" and caller(request).access.allows(Permission.EDIT)
-        if writes and (errors := scope.refusals(self._mirror.definitions.get(name), plan.job)):
-            plan.give_up("refused", str(SpecError([*errors])))
+        if plan.refusals:
+            plan.give_up("refused", str(SpecError([*plan.refusals])))
             # Refusals in dry runs are audited, too, because commands begin with a dry run and stop if it fails.
             if audited:
                 self._auditor.record(author_of(request), AuditAction.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
         elif plan.action == "renamed":
             # A busy name is no reason to give up yet, because `rename_job` waits for it and checks again.
             with _noting_errors(plan), suppress(NameBusyError):
-                plan.notes = check_rename(self._context, request, plan.former_name, name, plan.written_with)
+                plan.notices = check_rename(self._context, request, plan.former_name, name, plan.written_with)
 
     async def _write(self, request: Request, plan: JobPlan, dependents: int) -> None:
         job = plan.job
         with _noting_errors(plan):
             if plan.former_name:
-                plan.notes = await rename_job(self._context, request, plan.former_name, job.name, plan.written_with)
+                plan.notices = await rename_job(self._context, request, plan.former_name, job.name, plan.written_with)
             expect = 0
             if plan.stored is not None:
                 # A rename rewrites the job and its dependents, but only an edit changes `since`.
@@ -265,7 +257,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
                 if current is None or current.value.since != plan.stored.value.since:
                     current = plan.stored
                 expect = current.revision
-                if job.pruned:
+                if plan.action == "pruned":
                     job = replace(current.value, disabled=True, pruned=True)
             if plan.action == "deleted":
                 sees = self._visibility_of(request).sees
@@ -276,7 +268,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
     def _describe(self, plan: JobPlan, exclusions: Exclusions | None, placements: Placements) -> AppliedSchema:
         """Return the result for a job. With `exclusions`, include the next fires if its schedule changes."""
         name = plan.job.name
-        old = None if plan.stored is None else plan.stored.value
+        old = plan.old
         changes: list[FieldChangeSchema] = []
         if plan.action not in ("unchanged", "deleted"):
             before = None if old is None else old.to_document()
@@ -296,14 +288,13 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             }
         placement = UNSET if plan.problem or plan.job.disabled else placements.describe(plan.job)
         problem = plan.problem or UNSET
-        notes = [*plan.notes]
-        if plan.keeps_approval and not plan.problem:
-            notes.append("it keeps its approval, which the file leaves out. To remove it, write approval: null")
+        notes = [*plan.notices, *(() if plan.problem else plan.notes)]
         if plan.ended_runs and not plan.problem:
             notes.append(f"the change ends its waiting runs, because they need approval: {join_names(plan.ended_runs)}")
             if any(step.is_handler for step in self._mirror.chains.steps_of(plan.job).values()):
                 notes.append("a step that ends this way counts as missed, so the steps with on run after it")
-        details = plan.warnings or UNSET, placement, notes or UNSET, plan.ended_runs or UNSET
+        warnings = [FieldErrorSchema(*each) for each in plan.warnings]
+        details = warnings or UNSET, placement, notes or UNSET, plan.ended_runs or UNSET
         return AppliedSchema("job", name, plan.action, changes, fires, problem, *details)
 
 
@@ -320,7 +311,7 @@ def _choose_writes(batch: Sequence[JobPlan], problems: Mapping[ApplyAction, str]
     for plan in writes:
         if "failed" in problems:
             plan.give_up("failed", problems["failed"])
-        elif problems and plan.job.pruned:  # The job that replaces it may be missing.
+        elif problems and plan.action in ("pruned", "deleted"):  # The job that replaces it may be missing.
             plan.give_up("refused", "it is not pruned until the other jobs can be written")
     return [plan for plan in writes if not plan.problem]
 
@@ -337,62 +328,6 @@ def _noting_errors(plan: JobPlan) -> Generator[None]:
         plan.give_up("failed" if refusal.status == 503 else "refused", problem)
 
 
-async def validate_jobs(
-    context: ApiContext, visibility: Visibility, documents: Sequence[object], known: KnownNames
-) -> tuple[dict[str, JobPlan], list[list[str]]]:
-    """Return the validated jobs of a request by name, and their names as `order_in_batches` returns them. Raises
-    SpecError."""
-    now = context.services.now()
-    names = known.for_batch()
-
-    def check(data: object, old: Job | None) -> Job:
-        return visibility.mark_private_parents(validation.validate_job(data, Dialect.OWN, names, now=now, old=old))
-
-    given, documents = documents, with_chain_fields(documents, context.services.mirror, visibility)
-    renames = apply_plan.RequestedRenames(documents, context.services.mirror, visibility)
-    checked: dict[str, JobPlan] = {}
-    indexes: dict[str, int] = {}
-    errors: list[tuple[str, str]] = []
-    async for index, data in cooperatively(enumerate(documents)):
-        if len(errors) >= validation.MAX_ERRORS:
-            del errors[validation.MAX_ERRORS :]
-            raise SpecError([*errors, ("", f"these are the first {len(errors)} problems")])
-        name = validation.name_in(data) or ""
-        if name and name in indexes:
-            errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{indexes[name]}: keep one"))
-            continue
-        indexes[name] = index
-        stored = renames.stored(name)
-        try:
-            job, warnings = check_job(data, None if stored is None else stored.value, check)
-            plan = checked[name] = JobPlan(job, stored, [FieldErrorSchema(*each) for each in warnings])
-            renames.add_to(plan)
-            plan.keeps_approval = job.approval is not None and "approval" not in object_or_empty(given[index])
-        except SpecError as error:
-            errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
-    jobs = {name: each.job for name, each in checked.items()}
-    order = partial(validation.order_in_batches, jobs, context.services.mirror)
-    try:
-        parts = await asyncio.to_thread(order, lambda name: f"jobs.{indexes[name]}", indexes, visibility.sees_parent)
-    except SpecError as error:
-        raise SpecError(errors + error.errors) from None
-    warnings_about_nodes = node_warnings(context.services)
-    definitions = ChainMap(jobs, context.services.mirror.definitions)
-    async for name in cooperatively(chain.from_iterable(parts)):  # Parents come first.
-        plan = checked[name]
-        try:
-            plan.job = jobs[name] = with_default_nodes(
-                plan.job, plan.stored.value if plan.stored else None, definitions
-            )
-        except SpecError as error:
-            errors += [(f"jobs.{indexes[name]}.{field}", message) for field, message in error.errors]
-        for warning in warnings_about_nodes(plan.job):
-            plan.warn(*warning)
-    if errors:
-        raise SpecError(errors[: validation.MAX_ERRORS])
-    return checked, parts
-
-
 async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) -> Exclusions:
     """Return the excluded times as they would be after a request's `calendars` are written. Raises SpecError."""
     records = dict(context.exclusions.records)
@@ -405,35 +340,6 @@ async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) 
         if name not in records or records[name].calendar != calendar:
             records[name] = CalendarRecord((CalendarRevision(0, calendar=calendar),))
     return Exclusions(records)
-
-
-def _choose_action(plan: JobPlan, applied_set: str | None) -> None:
-    """Decide what to do with a job, and add it to the set unless a directory defines it."""
-    old = None if plan.stored is None else plan.stored.value
-    if applied_set and not (old and old.source):
-        plan.job = replace(plan.job, applied_set=applied_set)
-    if old is None:
-        plan.action = "created"
-    elif not plan.former_name and _is_same(plan.job, old):
-        plan.action = "unchanged"
-    elif old.source:
-        plan.give_up("refused", str(OwnedByDirectoryError.job(old)))
-    else:
-        plan.action = "renamed" if plan.former_name else "changed"
-
-
-def _is_same(job: Job, old: Job) -> bool:
-    if job.applied_set and (old.pruned or old.applied_set != job.applied_set):
-        return False
-    comparable = replace(
-        job,
-        since=old.since,
-        same_work_since=old.same_work_since,
-        created=old.created,
-        source=old.source,
-        removed_from=old.removed_from,
-    )
-    return comparable == old or job.to_document(old) == old.to_document()
 
 
 def _timing(job: Job) -> tuple[object, ...]:

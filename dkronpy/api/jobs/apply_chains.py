@@ -1,53 +1,28 @@
 """The rules by which `POST /v1/apply` replaces a chain as a whole. Nothing here writes."""
 
-import dataclasses
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from dkronpy.api.base.known_names import graph_of, with_names
-from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.apply_plan import JobPlan
-from dkronpy.api.jobs.validation import name_in
 from dkronpy.core.model.apply_request import ApplyRequest
-from dkronpy.core.model.graph_checks import GraphError, find_graph_errors
+from dkronpy.core.model.graph_checks import GraphError
 from dkronpy.core.model.job import Job
-from dkronpy.core.values.scalars import object_or_empty
-from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.plain_text import join_names
 
-
-def with_chain_fields(documents: Sequence[object], mirror: Mirror, visibility: Visibility) -> Sequence[object]:
-    """Return the documents with what they leave out, but must not simply keep: a chain's approval stays with whichever
-    step is the first, and a step that takes the name of its chain is no longer a step."""
-
-    def complete(data: object) -> object:
-        if not (fields := object_or_empty(data)):
-            return data
-        name = name_in(fields) or ""
-        former = str(fields.get("renamed_from"))
-        stored = visibility.get_job(name) or visibility.get_job(former)
-        if stored is not None and stored.value.name == former and stored.value.chain == name:
-            return {"chain": ""} | fields
-        first = mirror.chains.first_step(str(fields.get("chain")))
-        if first is None or first.approval is None or not visibility.sees(first.name):
-            return fields
-        if fields.get("first_step"):
-            return {"approval": first.approval.to_document()} | fields
-        is_demoted = stored is not None and stored.value.name == first.name and "first_step" in fields
-        return {"approval": None, **fields} if is_demoted else fields
-
-    return [*map(complete, documents)] if mirror.chains else documents
+if TYPE_CHECKING:
+    from dkronpy.api.base.visibility import Visibility
 
 
 class ChainReplacement:
     """The stored jobs that the request's chains replace, and what stands in the way."""
 
-    def __init__(self, request: ApplyRequest, plans: Mapping[str, JobPlan], mirror: Mirror, visibility: Visibility):
+    def __init__(self, request: ApplyRequest, plans: Mapping[str, JobPlan], visibility: Visibility):
         self._request = request
         self._plans = plans
-        self._mirror = mirror
+        self._mirror = mirror = visibility.mirror
         self._visibility = visibility
         self._renamed = {plan.former_name for plan in plans.values()}
         self._errors: list[GraphError] = []
@@ -104,12 +79,11 @@ class ChainReplacement:
     def plan_removals(self) -> dict[str, JobPlan]:
         stored = {name: self._mirror.jobs[name] for name in self._successors if self._visibility.sees(name)}
         return {
-            name: JobPlan(replace(each.value, disabled=True, pruned=True), each, [], "deleted")
+            name: JobPlan(replace(each.value, disabled=True, pruned=True), each, "deleted")
             for name, each in stored.items()
         }
 
-    def find_errors(self, pruned: Collection[str]) -> Iterator[GraphError]:
-        """`pruned` are further jobs that the request deletes."""
+    def find_errors(self) -> Iterator[GraphError]:
         yield from self._errors
         planned_dependents = defaultdict[str, set[str]](set)
         for name, plan in self._plans.items():
@@ -118,18 +92,15 @@ class ChainReplacement:
             owner = plan.stored.value.chain if plan.stored else ""
             if owner and plan.job.chain not in ("", owner) and not (plan.renamed_from or owner in self._request.chains):
                 yield GraphError(name, "name", f"{name} is a step of the chain {owner}: choose another name")
-        affected = {*self._plans, *self._successors, *self._renamed, *pruned}
+        affected = {*self._plans, *self._successors, *self._renamed}
         for name, successor in self._successors.items():
             stay = {each for each in self._mirror.dependents.get(name, ()) if each not in affected}
+            if self._request.delete:
+                stay = {each for each in stay if not self._is_in_set(self._mirror.definitions[each])}
             if users := stay | planned_dependents[name]:
                 shown = {each if self._visibility.sees(each) else "a job that your roles don't show" for each in users}
                 problem = f"{name} would be deleted, but {join_names(sorted(shown))} depends on it"
                 yield GraphError(successor, "", f"{problem}: change that job, too, or keep the step")
-        gone = dict.fromkeys({*self._successors, *self._renamed} - {""})
-        written = gone | {name: plan.job for name, plan in self._plans.items()}
-        graph = graph_of(self._mirror)
-        graph = dataclasses.replace(graph, variables=with_names(graph.variables, self._request.variables))
-        yield from find_graph_errors(graph, written, self._visibility.sees)
 
 
 def refuse_together(plans: Collection[JobPlan]) -> None:

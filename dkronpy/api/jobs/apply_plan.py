@@ -1,29 +1,31 @@
-"""Compares the jobs of `POST /v1/apply` with the other stored jobs: which are renamed or pruned, and what looks like a
+"""Compares the jobs of a write with the other stored jobs: which are changed, renamed or pruned, and what looks like a
 mistake. Nothing here writes."""
 
 from collections.abc import Container, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Literal
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Literal
 
 from msgspec.structs import replace
 
-from dkronpy.api.base.responses import FieldErrorSchema
-from dkronpy.api.base.visibility import Visibility
-from dkronpy.api.jobs.file_checks import find_former_names, strict_message
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.validation import MAX_ERRORS, name_in
 from dkronpy.core.model.apply_request import ApplyRequest
 from dkronpy.core.model.job import Job, keep_revision
 from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.options.options import FieldProblem
 from dkronpy.core.planner.state.rename import Rename
-from dkronpy.core.values.fields import (
-    SpecError,
-)
+from dkronpy.core.values.fields import SpecError, check_name
+from dkronpy.core.values.scalars import scalar_text
 from dkronpy.storage.catalog.job_names import unfinished_executions
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.renames import was_renamed
+from dkronpy.storage.catalog.writing import OwnedByDirectoryError
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
+
+if TYPE_CHECKING:
+    from dkronpy.api.base.visibility import Visibility
 
 ApplyAction = Literal[
     "created", "changed", "renamed", "pruned", "deleted", "unchanged", "conflict", "refused", "failed"
@@ -37,36 +39,81 @@ class JobPlan:
     job: Job
     stored: Versioned[Job] | None
     """The stored job as it will be after the request's renames, if the caller may see it."""
-    warnings: list[FieldErrorSchema]
-    action: ApplyAction = "unchanged"
+    action: ApplyAction = "changed"
+    """Only `apply` tells the actions apart."""
+    position: int = 0
+    """Where its document is among those of the request."""
+    dialect: Dialect = Dialect.OWN
+    warnings: list[FieldProblem] = field(default_factory=list[FieldProblem])
+    refusals: Sequence[FieldProblem] = ()
+    """Why the caller's roles forbid it."""
     former_name: str = ""
     """Empty unless the job is still to be renamed."""
     renamed_from: str = ""
     """What the request says, even if the rename has taken place or there is no such job."""
     written_with: Container[str] = ()
     """The names of all stored jobs that the request writes or removes."""
-    keeps_approval: bool = False
     problem: str = ""
-    notes: Sequence[str] = ()
+    notes: list[str] = field(default_factory=list[str])
+    notices: Sequence[str] = ()
+    """What its rename changes."""
     ended_runs: Sequence[str] = ()
 
+    @property
+    def old(self) -> Job | None:
+        return None if self.stored is None else self.stored.value
+
     def warn(self, field: str, message: str) -> None:
-        if field not in self.job.intended:
-            self.warnings.append(FieldErrorSchema(field, message))
+        if field not in self.job.intended and (field, message) not in self.warnings:
+            self.warnings.append((field, message))
 
     def give_up(self, action: ApplyAction, problem: str) -> None:
         self.action = action
         self.problem = problem
 
 
+def choose_action(plan: JobPlan, applied_set: str | None) -> None:
+    """Decide what to do with a job, and add it to the set unless a directory defines it."""
+    old = plan.old
+    if applied_set and not (old and old.source):
+        plan.job = replace(plan.job, applied_set=applied_set, pruned=False)
+    if old is None:
+        plan.action = "created"
+    elif not plan.former_name and _is_same(plan.job, old):
+        plan.action = "unchanged"
+    elif old.source:
+        plan.give_up("refused", str(OwnedByDirectoryError.job(old)))
+    else:
+        plan.action = "renamed" if plan.former_name else "changed"
+
+
+def _is_same(job: Job, old: Job) -> bool:
+    if (job.applied_set, job.pruned) != (old.applied_set, old.pruned):
+        return False
+    comparable = replace(
+        job,
+        since=old.since,
+        same_work_since=old.same_work_since,
+        created=old.created,
+        source=old.source,
+        removed_from=old.removed_from,
+    )
+    return comparable == old or job.to_document(old) == old.to_document()
+
+
 # ---- Warnings.
+
+
+def strict_message(field: str, message: str) -> str:
+    """Return a warning with the way to turn it off, unless it names its own."""
+    return message if "intended: [" in message else f"{message}. To keep it as it is, write intended: [{field}]"
 
 
 def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, JobPlan]) -> None:
     """Raise SpecError with all warnings and refusals. `plans` are in the order of the request."""
     errors = [("prune", f"{name}: {plan.problem}") for name, plan in removals.items() if plan.problem]
     for index, plan in enumerate(plans.values()):
-        errors += [(f"jobs.{index}.{each.field}", strict_message(each.field, each.message)) for each in plan.warnings]
+        errors += [(f"jobs.{index}.{field}", strict_message(field, message)) for field, message in plan.warnings]
         if plan.problem:
             errors.append((f"jobs.{index}", plan.problem))
     if errors:
@@ -111,13 +158,37 @@ def _parents_field(job: Job) -> str:
 # ---- Renames.
 
 
+def _find_former_names(documents: Sequence[object]) -> dict[str, str]:
+    """Return `renamed_from` by the job's name, for the documents that have it. Raises SpecError."""
+    new_names: dict[str, str] = {}
+    errors: list[tuple[str, str]] = []
+    for index, data in enumerate(documents):
+        given: object = data.get("renamed_from") if isinstance(data, dict) else None
+        if given is None:
+            continue
+        field = f"jobs.{index}.renamed_from"
+        name = name_in(data) or ""
+        try:
+            former = check_name(scalar_text(given) or "")
+        except ValueError:
+            former = name
+        if former == name:
+            errors.append((field, "must be the name that the job had before"))
+        elif new_names.setdefault(former, name) != name:
+            errors.append((field, f"{new_names[former]} is renamed from {former}, too: keep it in one of them"))
+    if errors:
+        raise SpecError(errors[:MAX_ERRORS])
+    return {name: former for former, name in new_names.items()}
+
+
 class RequestedRenames:
     """The renames that a request asks for. One is pending while the job exists under its old name only."""
 
-    def __init__(self, documents: Sequence[object], mirror: Mirror, visibility: Visibility) -> None:
-        self._mirror = mirror
-        self._jobs = jobs = visibility.jobs
-        self._former = find_former_names(documents)
+    def __init__(self, documents: Sequence[object], visibility: Visibility | None) -> None:
+        """Raises SpecError."""
+        self._visibility = visibility
+        self._jobs = jobs = dict[str, Versioned[Job]]() if visibility is None else visibility.jobs
+        self._former = _find_former_names(documents)
         self._requested = {name_in(data) for data in documents if self._former}
         self._pending = {old: new for new, old in self._former.items() if old in jobs and new not in jobs}
 
@@ -134,12 +205,13 @@ class RequestedRenames:
             if parent in self._pending:
                 raise SpecError([(_parents_field(job), f"{parent} is being renamed: write {self._pending[parent]}")])
         plan.renamed_from = self._former.get(job.name, "")
-        if plan.stored is None:
+        if plan.stored is None or self._visibility is None:
             return
+        mirror = self._visibility.mirror
         # A rename sets `hash_id` if the job's times would move otherwise. `renamed_from` stands for that field.
         hash_id = plan.stored.value.hash_id
         if (former := self._former.get(job.name)) is None:
-            if hash_id and not job.hash_id and was_renamed(self._mirror, hash_id, job.name):
+            if hash_id and not job.hash_id and was_renamed(mirror, hash_id, job.name):
                 _warn_if_times_move(plan, hash_id)
             return
         plan.job = replace(job, hash_id=job.hash_id or hash_id)
@@ -148,7 +220,7 @@ class RequestedRenames:
                 fix = "remove it, and use that name again only after the rename"
                 raise SpecError([("renamed_from", f"the job {former} is still defined here: {fix}")])
             plan.former_name = former
-        elif former in self._jobs and not (former in self._requested or was_renamed(self._mirror, former, job.name)):
+        elif former in self._jobs and not (former in self._requested or was_renamed(mirror, former, job.name)):
             problem = f"{former} can't be renamed, because {job.name} exists, too: delete one of them"
             raise SpecError([("renamed_from", problem)])
 
@@ -196,7 +268,7 @@ def plan_removals(request: ApplyRequest, others: Mapping[str, Versioned[Job]]) -
     """Return the plans for those of the `others` that belong to the request's set."""
     action: ApplyAction = "deleted" if request.delete else "pruned"
     return {
-        name: JobPlan(replace(stored.value, disabled=True, pruned=True), stored, [], action)
+        name: JobPlan(replace(stored.value, disabled=True, pruned=True), stored, action)
         for name, stored in others.items()
         if stored.value.applied_set == request.applied_set and (request.delete or not stored.value.pruned)
     }
@@ -206,7 +278,6 @@ def find_removal_errors(
     request: ApplyRequest,
     plans: Mapping[str, JobPlan],
     removals: Mapping[str, JobPlan],
-    mirror: Mirror,
     visibility: Visibility,
 ) -> Iterator[str]:
     """Yield why the removals look like a mistake, such as a wrong directory, or are impossible."""
@@ -215,6 +286,7 @@ def find_removal_errors(
     if len(lost) > kept and not request.force:
         share = f"{len(lost)} of the {len(lost) + kept} jobs of the set {request.applied_set}"
         yield f"it would remove {share} ({join_names(lost)}): check that no file is missing, or add --force"
+    mirror = visibility.mirror
     renamed = {plan.former_name for plan in plans.values()}
     dependents = {child for name in removals for child in mirror.dependents.get(name, ())}
     outside = (mirror.jobs[name].value for name in sorted(dependents.difference(plans, removals, renamed)))

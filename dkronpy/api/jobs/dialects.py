@@ -15,6 +15,8 @@ class Dialect(Enum):
 
     OWN = auto()
     """Files, the dashboard, the command line, trials, and the short form on Dkron's route. Mistakes are errors."""
+    POSTED = auto()
+    """`POST /v1/jobs` with a condition. Like `OWN`, but a job without tags runs on every node, as in Dkron."""
     OFFLINE = auto()
     """Like `OWN`, but without a server. So the options that have a hidden value's marker may have any text."""
     LENIENT = auto()
@@ -27,6 +29,16 @@ class Dialect(Enum):
     BACKUP = auto()
     """Whatever Dkron or any release could store is accepted, even if its runs will fail, but no unknown executor."""
 
+    def of_document(self, data: object) -> Dialect:
+        """Dkron has no short form, and neither has a backup, so a person has written such a job for dkronpy."""
+        is_dkrons = self in (Dialect.POSTED, Dialect.DKRON, Dialect.BACKUP)
+        return Dialect.OWN if is_dkrons and isinstance(data, dict) and _is_short(data) else self
+
+    @property
+    def chooses_nodes(self) -> bool:
+        """Whether a job without tags gets default nodes. Offline, the tags of its parents are unknown."""
+        return self in (Dialect.OWN, Dialect.LENIENT)
+
     @property
     def is_foreign(self) -> bool:
         return self in (Dialect.DKRON, Dialect.FOREIGN, Dialect.BACKUP)
@@ -36,7 +48,7 @@ class Dialect(Enum):
         return self in (Dialect.LENIENT, Dialect.DKRON, Dialect.BACKUP)
 
 
-def is_short(data: dict[str, Any]) -> bool:
+def _is_short(data: dict[str, Any]) -> bool:
     """Whether the top level says what to run. Programs for Dkron 0 may send a `command` beside `executor_config`."""
     given = data.keys() & {"command", "url", "script"}
     return any(data[option] and option not in object_or_empty(data.get("executor_config")) for option in given)
@@ -45,7 +57,7 @@ def is_short(data: dict[str, Any]) -> bool:
 def translate(data: dict[str, Any], dialect: Dialect) -> tuple[dict[str, Any], Notes]:
     """Return a job's JSON object in the long form, and what is ignored for Dkron's sake. Raises SpecError."""
     ignored = [option for option in OPTIONS if option in data] if dialect in (Dialect.DKRON, Dialect.BACKUP) else ()
-    if not ignored or is_short(data):
+    if not ignored or _is_short(data):
         return to_long_form(data), []
     notes = [(option, f"is ignored, as in Dkron: write executor_config.{option}") for option in ignored]
     return to_long_form({field: value for field, value in data.items() if field not in ignored}), notes

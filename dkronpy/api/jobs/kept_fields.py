@@ -1,25 +1,81 @@
-"""The fields that a write keeps if it doesn't name them, because losing them by accident would start unwanted runs."""
+"""What a write keeps of the stored job if it doesn't name it. Everything else that it leaves out gets its default."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
+from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.job import Job
+from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
+from dkronpy.core.values.scalars import object_or_empty
 
-_MEMBERSHIP: Final = ("chain", "first_step", "on")
-_SAFEGUARDS: Final = ("approval", "rollout")
-KEPT_FIELDS: Final = (*_SAFEGUARDS, *_MEMBERSHIP)
+MEMBERSHIP_FIELDS: Final = ("chain", "first_step", "on")
+KEPT_FIELDS: Final = ("shadow", "approval", "rollout", *MEMBERSHIP_FIELDS)
+"""Losing one of these by accident would start unwanted runs. null removes them, but only `false` ends a shadow."""
 
 
-def with_kept_fields(data: dict[str, Any], old: Job | None) -> dict[str, Any]:
-    """Return a job's JSON object with the `old` job's `KEPT_FIELDS`, unless it names them."""
-    if old is None or not (old.approval or old.rollout or old.chain):
+class KeptOption(NamedTuple):
+    """An executor's option whose `default` is written into new jobs, so that stored jobs go on without it. Jobs that
+    were written for another scheduler don't get it."""
+
+    name: str
+    default: str
+    applies: Callable[[str, Mapping[str, str]], bool]
+    """Whether the option means anything for an executor with these options."""
+
+
+KEPT_OPTIONS: Final[tuple[KeptOption, ...]] = ()
+
+
+def find_kept_fields(
+    data: Mapping[str, Any], stored: Mapping[str, Any], suggested: Iterable[str] = ()
+) -> dict[str, Any]:
+    """Return the fields of the `stored` JSON object that stay when `data` replaces it. The `suggested` fields of `data`
+    are only meant for a new job."""
+    leaves_chain = data.get("chain", stored.get("chain")) != stored.get("chain")
+    left_out = [
+        field for field in KEPT_FIELDS if field not in data and not (leaves_chain and field in MEMBERSHIP_FIELDS)
+    ]
+    if data.get("shadow") is None:
+        left_out.append("shadow")
+    return {field: stored[field] for field in (*left_out, *suggested) if field in stored}
+
+
+def with_kept_fields(data: dict[str, Any], old: Job | None, first_step: Job | None = None) -> dict[str, Any]:
+    """Return a job's JSON object with what it keeps of the `old` job: `KEPT_FIELDS`, and the values for the markers of
+    hidden options. The approval of its chain's stored `first_step` stays with whichever step is the first."""
+    if first_step is not None and first_step.approval is not None:
+        if data.get("first_step"):
+            data = {"approval": first_step.approval.to_document()} | data
+        elif old is not None and old.first_step and old.chain == first_step.chain and "first_step" in data:
+            data = {"approval": None, **data}
+    if old is None:
         return data
-    shown = old.to_document()
-    kept = KEPT_FIELDS if data.get("chain", old.chain) == old.chain else _SAFEGUARDS
-    return {field: shown[field] for field in kept} | data
+    if old.chain == old.name and data.get("renamed_from"):  # A step that takes the name of its chain is no longer one.
+        data = {"chain": "", **data}
+    if old.shadow or old.approval or old.rollout or old.chain:
+        data = data | find_kept_fields(data, old.to_document())
+    return restore_hidden_options(data, old) if find_marker_fields(data) else data
 
 
-def list_cleared_fields(patch: Mapping[str, Any]) -> Iterator[tuple[str, None]]:
-    """A merge patch removes a field that it sets to null. These must not look omitted afterwards."""
-    fields = _MEMBERSHIP if patch.get("chain", True) in ("", None) else ()
-    return ((field, None) for field in KEPT_FIELDS if patch.get(field, None if field in fields else True) is None)
+def without_removed_options(data: dict[str, Any]) -> dict[str, Any]:
+    """Return a job's JSON object without the `KEPT_OPTIONS` that it sets to null, which no other option may be."""
+    config = object_or_empty(data.get("executor_config"))
+    if not (removed := [option.name for option in KEPT_OPTIONS if config.get(option.name, "") is None]):
+        return data
+    return data | {"executor_config": {name: value for name, value in config.items() if name not in removed}}
+
+
+def with_kept_values(job: Job, data: Mapping[str, Any], old: Job | None, dialect: Dialect) -> Job:
+    """Return the job that was read from `data` with what no field of that says: its set, and `KEPT_OPTIONS`."""
+    if old is not None and old.applied_set:  # Without its set, it could never be pruned.
+        job = replace(job, applied_set=old.applied_set, pruned=old.pruned and job.disabled)
+    for name, default, applies in () if dialect is Dialect.BACKUP else KEPT_OPTIONS:
+        if name not in object_or_empty(data.get("executor_config")) and applies(job.executor, job.executor_config):
+            if old is not None and applies(old.executor, old.executor_config):
+                value = old.executor_config.get(name)
+            else:
+                value = None if dialect.is_foreign else default
+            job = job if value is None else replace(job, executor_config={**job.executor_config, name: value})
+    return job

@@ -1,10 +1,9 @@
-"""Chooses the nodes of jobs that name none, and estimates where jobs would run now, for warnings and explanations."""
+"""Estimates where jobs would run now, for warnings and explanations."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from difflib import get_close_matches
 
 import msgspec
-from msgspec.structs import replace
 
 from dkronpy.api.base.services import Services
 from dkronpy.core.model.job import Job
@@ -14,30 +13,7 @@ from dkronpy.core.model.runs.explanation import describe_obstacle
 from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb
 from dkronpy.core.planner.placement.targeting import CandidateNodes, MatchingNodes, expected_members
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN
-from dkronpy.core.values.fields import SpecError
 from dkronpy.util.plain_text import join_names
-
-
-def with_default_nodes(job: Job, old: Job | None, jobs: Mapping[str, Job]) -> Job:
-    """Return a job without tags as one that runs on one node, and there where its parents among the `jobs` may run. If
-    the stored job `old` runs on every node, only `every_node: false` changes that. Raises SpecError."""
-    if job.tags or job.is_external:
-        return job
-    if old is not None and old.runs_on_every_node and job.every_node is not False:
-        return replace(job, every_node=old.every_node)
-    if old is not None and job.every_node is old.every_node is False and job.parents == old.parents:
-        return job  # It is saved as it was read, even if its parents have got tags since.
-    if job.every_node or (job.every_node is None and "every_node" in job.intended):
-        return replace(job, every_node=True)
-    if job.same_node and job.is_handler:  # It follows whichever step has run last.
-        return replace(job, every_node=False)
-    parents = [parent for name in job.parents if (parent := jobs.get(name)) and not parent.is_external]
-    wanted = [{(key, strip_tag_count(tag)) for key, tag in parent.tags.items()} for parent in parents]
-    narrowest = max(wanted, key=len, default=set[tuple[str, str]]())
-    if not all(tags <= narrowest for tags in wanted):
-        raise SpecError([("tags", "is missing, and the job's parents have different ones: write where it should run")])
-    tags = {key: value if key == "node" and ":" not in value else f"{value}:1" for key, value in sorted(narrowest)}
-    return replace(job, tags=tags, every_node=None if tags else False)
 
 
 def candidates_of(services: Services, among: Sequence[Member] | None = None) -> CandidateNodes:

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections import ChainMap
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any, Final, cast
 
@@ -18,10 +18,11 @@ from dkronpy.api.base.query import TextFlag
 from dkronpy.api.base.requests import BULK_THREAD, decode_bulk, read_body
 from dkronpy.api.base.responses import HttpError, encode, invalid
 from dkronpy.api.base.routing import ContextResource, route
+from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs import validation
-from dkronpy.api.jobs.dialects import Dialect, is_short
-from dkronpy.api.jobs.placement import with_default_nodes
-from dkronpy.core.model.auth.roles import Permission
+from dkronpy.api.jobs.admission import Door, admit, admit_one
+from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.core.model.auth.roles import FULL_ACCESS, Permission
 from dkronpy.core.model.backup_fields import BackupSet, parse_counters
 from dkronpy.core.model.job import Job, count_dependents
 from dkronpy.core.model.job_state import JobState
@@ -34,6 +35,7 @@ from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writing import OwnedByDirectoryError
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
+from dkronpy.util.work import finish
 
 log = logging.getLogger(__name__)
 
@@ -44,57 +46,46 @@ class JobBackup:
     """Sorts the items of a backup into valid `jobs`, with their `counters`, and `refused` items."""
 
     def __init__(self, items: Iterable[Any], mirror: Mirror, known: KnownNames) -> None:
-        self._known = known
-        self._keep_shadow: set[str] = set()
+        # The door has no clock, because the backup may contain jobs whose only time has passed.
+        self._door = Door(Dialect.BACKUP, known, visibility=Visibility(mirror, FULL_ACCESS))
+        self._items: list[object] = []
+        notes: list[Notes] = []
+        extras: dict[int, tuple[JobState, BackupSet]] = {}
+        errors = defaultdict[int, list[tuple[str, str]]](list)
+        names: list[str] = []
+        for index, given in enumerate(items):
+            names.append((validation.name_in(given) or f"[{index}]")[:64])
+            found = Notes()
+            is_dkrons = isinstance(given, dict) and "catchup" not in given  # Only dkronpy writes that field.
+            item = amend_command(given, found, stored=True) if is_dkrons else given
+            notes.append(found if item != given else [])
+            try:
+                extras[index] = parse_counters(item), parse_document(BackupSet, item)
+            except SpecError as error:
+                errors[index], item = error.errors, None
+            self._items.append(item)
+        admission = finish(admit(self._items, self._door))
+        for index, field, message in admission.errors:
+            if index in extras:
+                errors[index].append((field, message))
+        self.refused: list[tuple[str, SpecError | OwnedByDirectoryError]] = [
+            (names[index], SpecError(found)) for index, found in errors.items()
+        ]
+        """The name of each invalid item, or its index if it has no name, and its error."""
+        self._plans = admission.plans
+        self._batches = admission.batches
         self.jobs: dict[str, Job] = {}
         self.counters: dict[str, JobState] = {}
         self.amendments: dict[str, list[str]] = {}
         """How the commands of Dkron's jobs were changed to what Dkron really ran, by job."""
-        self.refused: list[tuple[str, SpecError | OwnedByDirectoryError]] = []
-        """The name of each invalid item, or its index if it has no name, and its error."""
-        for index, item in enumerate(items):
-            try:
-                self._add(item, mirror)
-            except (SpecError, OwnedByDirectoryError) as error:
-                self.refused.append(((validation.name_in(item) or f"[{index}]")[:64], error))
-        self._batches = self._order_jobs(mirror)
-
-    def _add(self, item: object, mirror: Mirror) -> None:
-        old = mirror.definitions.get(validation.name_in(item) or "")
-        # `@at` may be in the past, because the backup may contain jobs that have already fired.
-        notes = Notes()
-        given = item
-        if isinstance(item, dict) and "catchup" not in item:  # Only dkronpy writes that field.
-            item = amend_command(item, notes, stored=True)
-        if isinstance(item, dict) and is_short(item):  # No backup has that form, so a person has written it.
-            job = validation.validate_job(item, Dialect.OWN, self._known, now=0, old=old)
-            job = with_default_nodes(job, old, ChainMap(self.jobs, mirror.definitions))
-        else:
-            job = validation.validate_job(item, Dialect.BACKUP, self._known, now=0, old=old)
-        counters = parse_counters(item)
-        if job.name in self.jobs:
-            raise SpecError([("name", "appears twice in the backup")])
-        old = mirror.definitions.get(job.name)  # A name that was too long has been shortened.
-        if old is not None and old.source:
-            raise OwnedByDirectoryError.job(old)
-        self.jobs[job.name] = replace(job, **asdict(parse_document(BackupSet, item)))
-        self.counters[job.name] = counters
-        if item != given:
-            self.amendments[job.name] = [f"{field}: {message}" for field, message in notes]
-        if not validation.has_shadow_field(item):
-            self._keep_shadow.add(job.name)
-
-    def _order_jobs(self, mirror: Mirror) -> list[list[str]]:
-        """Return the order of writing. Refuse the jobs whose parents are wrong, and then their dependents."""
-        while True:
-            try:
-                return validation.order_in_batches(self.jobs, mirror)
-            except SpecError as error:
-                for place, message in error.errors:
-                    name, _, field = place.rpartition(".")
-                    if self.jobs.pop(name, None) is not None:
-                        del self.counters[name]
-                        self.refused.append((name, SpecError([(field, message)])))
+        for name, plan in self._plans.items():
+            if plan.old is not None and plan.old.source:
+                self.refused.append((name, OwnedByDirectoryError.job(plan.old)))
+                continue
+            self.counters[name], applied = extras[plan.position]
+            self.jobs[name] = replace(plan.job, **asdict(applied)) if applied.applied_set else plan.job
+            if found := notes[plan.position]:
+                self.amendments[name] = [f"{field}: {message}" for field, message in found]
 
     def require_all(self) -> None:
         """Raise an error if a job is invalid, or is defined by a job directory."""
@@ -108,22 +99,27 @@ class JobBackup:
             raise self.refused[0][1]
 
     async def store(self, writer: JobRecordWriter, *, by: str, since: Mapping[str, int]) -> None:
-        """Write the jobs, parents before their dependents. `since` has that argument of `writer.put` for each job."""
+        """Write the jobs, parents before their dependents. `since` has the `backdate` of `writer.put` for each job."""
         dependents = count_dependents(self.jobs.values())
 
         async def put(name: str) -> None:
+            job, plan = self.jobs[name], self._plans[name]
+
+            def make(current: Job | None) -> Job:
+                return job if current is plan.old else admit_one(self._items[plan.position], self._door).job
+
             await writer.put(
-                self.jobs[name],
+                job,
                 by=by,
                 state=self.counters[name],
-                since=since.get(name),
-                keep_shadow=name in self._keep_shadow,
+                backdate=since.get(name),
                 dependents=dependents[name],
                 restoring=True,
+                make=make,
             )
 
         for names in self._batches:
-            await asyncio.gather(*map(put, names))
+            await asyncio.gather(*(put(name) for name in names if name in self.jobs))
 
 
 # ---- The route.

@@ -10,7 +10,7 @@ import msgspec
 from aiohttp.web import Request, Response
 
 from dkronpy.api.base import requests, responses
-from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
+from dkronpy.api.base.access import author_of, caller, check_environment, require_writable
 from dkronpy.api.base.days import with_days
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
 from dkronpy.api.base.idempotency import result_gone
@@ -20,18 +20,18 @@ from dkronpy.api.base.query import Alias, OptionalText, QueryFlag, SortOrder, Ta
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import describe_run
 from dkronpy.api.base.trace_context import traceparent_of
-from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
-from dkronpy.api.jobs.dialects import Dialect, is_short
+from dkronpy.api.base.unknown_names import is_tolerant
+from dkronpy.api.jobs.apply_plan import JobPlan
+from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.doors import admit_allowed, door_of
 from dkronpy.api.jobs.folders import JobFilters, folders_by
+from dkronpy.api.jobs.merge_patch import apply_job_patch
 from dkronpy.api.jobs.node_filters import read_node_filter
-from dkronpy.api.jobs.placement import node_warnings, with_default_nodes
+from dkronpy.api.jobs.placement import node_warnings
 from dkronpy.api.jobs.validation import (
-    apply_job_patch,
     find_last_fire_warnings,
     find_warnings,
-    has_shadow_field,
     name_in,
-    read_job,
 )
 from dkronpy.core.dkron_compat import lowercase_keys
 from dkronpy.core.model.auth.roles import Permission
@@ -39,7 +39,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import build_trigger_env
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.trigger_requests import RunSpec, parse_trigger, to_trigger
-from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_fields
+from dkronpy.core.model.unknown_fields import find_unknown_fields
 from dkronpy.core.options.dkron_compat import Notes
 from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
 from dkronpy.core.schedule.zones import add_time_offsets
@@ -175,17 +175,19 @@ class JobRoutes(ContextResource, tag="jobs"):
     async def _patch(self, request: Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _StoredJob:
         _check_same_name(data, name)
         expect = requests.expected_revision(request, self._context.require_job(name).revision)
-        amended: Notes = []
+        warnings: Notes = []
 
         def change(old: Job) -> Job:
             if data == {"disabled": True}:  # This must also work if the job's channel or secret is missing.
+                warnings[:] = find_warnings(old)
                 return require_writable(request, old, msgspec.structs.replace(old, disabled=True))
-            job, amended[:] = self._validate(request, apply_job_patch(old, data), old)
-            return job
+            plan = self._admit(request, apply_job_patch(old, data))
+            warnings[:] = plan.warnings
+            return plan.job
 
         written = await self._catalog.jobs.change(name, change, by=author_of(request), expect=expect, take=take)
         await self._mirror.compiler.compile_pending([written.job.value])
-        return self._respond(request, written, status=200, warnings=_collect_warnings(written, data, notes + amended))
+        return self._respond(request, written, status=200, warnings=notes + warnings)
 
     @_edit_route("DELETE /v1/jobs/{job}", errors=[409, 503, 507])
     async def delete_job(self, request: Request, name: JobName, take: TakeFlag) -> responses.JsonResponse[JobDocument]:
@@ -253,30 +255,25 @@ class JobRoutes(ContextResource, tag="jobs"):
         self, request: Request, data: JsonObject, notes: Notes, *, status: int, take: bool, run: bool
     ) -> Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
-        visibility = self._visibility_of(request)
-        stored = visibility.get_job(name_in(data) or "")
+        stored = self._visibility_of(request).get_job(name_in(data) or "")
         expect = requests.expected_revision(request, 0 if stored is None else stored.revision)
-        old = None if stored is None else stored.value
         if find_marker_fields(data):
             data = await self._restore_secrets(request, data)
-        job, amended = self._validate(request, data, old)
+        plan = self._admit(request, data)
         if run:
             # The run gets no values, so this raises an error if a parameter needs one.
-            build_trigger_env(job.parameters, {}, {})
+            build_trigger_env(plan.job.parameters, {}, {})
         written = await self._catalog.jobs.put(
-            job,
+            plan.job,
             by=author_of(request),
             expect=expect,
             run=run,
             traceparent=traceparent_of(request) if run else "",
             take=take,
-            keep_shadow=not has_shadow_field(data),
-            # The stored job may be hidden from the caller, or may have changed since it was validated.
-            check=lambda current: current is old or raise_refusals(self._context.scope(request).refusals(current, job)),
+            make=lambda current: plan.job if current is plan.old else self._admit(request, data).job,
         )
-        await self._mirror.compiler.compile_pending([job])
-        warnings = _collect_warnings(written, data, notes + amended)
-        return self._respond(request, written, status=201 if written.created else status, warnings=warnings)
+        await self._mirror.compiler.compile_pending([plan.job])
+        return self._respond(request, written, 201 if written.created else status, notes + plan.warnings)
 
     async def _restore_secrets(self, request: Request, data: dict[str, Any]) -> dict[str, Any]:
         """Replace the placeholders of secret options by their values, each from the job's newest version that has the
@@ -290,16 +287,10 @@ class JobRoutes(ContextResource, tag="jobs"):
                 data = restore_hidden_options(data, edit.job)
         return data
 
-    def _validate(self, request: Request, data: JsonObject, old: Job | None) -> tuple[Job, Notes]:
-        """Return the job if it is valid and the caller may write it, and what was amended for Dkron compatibility."""
-        check_fields(request, Job, data, JOB_RESPONSE_FIELDS, old)
-        scope = self._context.scope(request)
-        dialect = _dialect_of(request, data)
-        job, notes = read_job(data, dialect, self._context.known_names(request), now=self._now(), old=old)
-        if request.method != "POST" or is_short(data):  # In Dkron, a job without tags runs on every node.
-            job = with_default_nodes(job, old, self._mirror.definitions)
-        raise_refusals(scope.refusals(old, job))
-        return self._visibility_of(request).mark_private_parents(job), notes
+    def _admit(self, request: Request, data: JsonObject) -> JobPlan:
+        door = door_of(self._context, request, _dialect_of(request))
+        door.is_tolerant = is_tolerant(request)
+        return admit_allowed(data, door)
 
     def _respond(self, request: Request, written: JobWriteResult, status: int, warnings: _Warnings = ()) -> Response:
         """Respond with the job, the run that was triggered for it, and warnings."""
@@ -331,13 +322,11 @@ class JobRoutes(ContextResource, tag="jobs"):
         return lambda stored: self._context.job_json.next_fire(stored) or NEVER
 
 
-def _dialect_of(request: Request, data: JsonObject) -> Dialect:
-    """Programs for Dkron send no conditional requests, and no short form. The dashboard and the command line do."""
-    if requests.is_conditional(request):
-        return Dialect.OWN
-    if request.method != "POST":
-        return Dialect.LENIENT
-    return Dialect.OWN if is_short(data) else Dialect.DKRON
+def _dialect_of(request: Request) -> Dialect:
+    """Programs for Dkron send no conditional requests. The dashboard and the command line do."""
+    if request.method == "POST":
+        return Dialect.POSTED if requests.is_conditional(request) else Dialect.DKRON
+    return Dialect.OWN if requests.is_conditional(request) else Dialect.LENIENT
 
 
 def _without_script(encoded: msgspec.Raw) -> bytes:
@@ -362,14 +351,6 @@ def _decode_job(raw: bytes) -> tuple[dict[str, Any], Notes]:
     """Return the JSON object in a body, and what was ignored in it. Raises HttpError 400."""
     data, notes = requests.decode_as_go(raw)
     return lowercase_keys(requests.as_object(data)), notes
-
-
-def _collect_warnings(written: JobWriteResult, data: dict[str, Any], notes: Notes) -> Notes:
-    """Return the warnings about a request's `data` and the job that it has become. An unknown field gets only one."""
-    unknown = find_unknown_fields(Job, data, JOB_RESPONSE_FIELDS)
-    fields = dict(unknown)
-    amendments = [(field, message) for field, message in notes if field not in fields]
-    return [*unknown, *amendments[:MAX_REPORTED_FIELDS], *find_warnings(written.job.value)]
 
 
 def _check_same_name(data: dict[str, Any], name: str) -> None:

@@ -1,28 +1,25 @@
 """The routes that list deleted jobs, bring them back and delete them for good."""
 
 import asyncio
-from collections.abc import Iterator
 from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import author_of, raise_refusals
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.describe import Doc, JobDocument
-from dkronpy.api.base.known_names import find_relation_errors
 from dkronpy.api.base.parameters import PathText
 from dkronpy.api.base.query import QueryText
 from dkronpy.api.base.responses import HttpError, JsonResponse, respond_bytes
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp
-from dkronpy.core.model.auth.roles import BUILT_IN_ROLES, Permission
+from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.doors import admit_allowed, door_of
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.deleted_job import DeletedJob, TrashId
-from dkronpy.core.model.job import Job
-from dkronpy.core.model.references import find_references
+from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.times import format_rfc3339
-from dkronpy.storage.catalog.writers.jobs import parent_errors
-from dkronpy.util.missing import missing_message
 
 WAIT_SECONDS: Final = 10.0
 """How long a request waits for the leader to bring back a job's runs and versions."""
@@ -58,19 +55,15 @@ class TrashRoutes(ContextResource, tag="jobs"):
         Its links, ping URL, silences and delayed runs don't come back. If a run from before the deletion is still in
         flight, the versions and runs follow when it has ended."""
         id, record = self._require(request, name)[0]
-        visibility = self._visibility_of(request)
         job = msgspec.structs.replace(record.job, source="", removed_from="")
         for rename in self._mirror.past_renames:  # Its parents may have new names.
             if rename.at > record.since and rename.old != name:
                 job = rename.job(job)
-        raise_refusals(self._context.scope(request).refusals(None, job))
-        for error in parent_errors(self._mirror, job, visibility.sees_parent):
-            raise error
-        for error in find_relation_errors(self._mirror, job, visibility.sees_parent) if job.chain else ():
-            raise error
-        if missing := [*self._find_missing(job)]:
-            raise HttpError(409, f"job {name!r} can't be brought back: {'; '.join(missing)}")
-        written = await self._catalog.jobs.undelete(id, visibility.mark_private_parents(job), by=author_of(request))
+        try:
+            job = admit_allowed(job, door_of(self._context, request, Dialect.BACKUP)).job
+        except SpecError as error:
+            raise HttpError(409, f"job {name!r} can't be brought back: {error}", error.errors) from None
+        written = await self._catalog.jobs.undelete(id, job, by=author_of(request))
         await self._mirror.compiler.compile_pending([job])
         if not any(run.run_id <= record.since for run in self._mirror.in_flight() if run.job == name):
             with suppress(TimeoutError):  # The job is back, and the next leader does the rest.
@@ -85,16 +78,6 @@ class TrashRoutes(ContextResource, tag="jobs"):
         for id, _ in records:
             await self._catalog.trash.purge(id, by=author_of(request))
         return [_describe(record) for _, record in records]
-
-    def _find_missing(self, job: Job) -> Iterator[str]:
-        """Yield a message for each thing that the job needs, and that was deleted after it."""
-        needed = (reference for reference in sorted(find_references(job)) if reference.kind not in ("address", "mail"))
-        yield from filter(None, map(self._context.provisions.describe_missing, needed))
-        for group in job.concurrency_groups:
-            if group not in self._mirror.concurrency_groups:
-                yield missing_message("concurrency group", group)
-        if job.approval and job.approval.role not in self._mirror.roles and job.approval.role not in BUILT_IN_ROLES:
-            yield missing_message("role", job.approval.role)
 
     def _find(self, request: Request, name: str, permission: Permission) -> list[tuple[TrashId, DeletedJob]]:
         access = self._visibility_of(request).access

@@ -1,18 +1,16 @@
-"""Validates the jobs in requests, backups and imports, and orders many jobs so that parents are written first."""
+"""Validates a job by itself, for `admission.py`. Beyond the model's checks, this checks schedules, tags, options, the
+names that it refers to, and the current time."""
 
-import functools
-from collections import Counter
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, cast
 
 import msgspec
 
 from dkronpy.api.base.known_names import ALL_NAMES, KnownNames, find_unknown_names
 from dkronpy.api.jobs.dialects import Dialect, amend, translate
-from dkronpy.api.jobs.kept_fields import list_cleared_fields, with_kept_fields
+from dkronpy.api.jobs.kept_fields import with_kept_fields, with_kept_values, without_removed_options
 from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mistakes
 from dkronpy.core.model.calendar import Blackout
-from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors, topological_layers
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.job_variables import (
     find_unfilled_references,
@@ -26,11 +24,11 @@ from dkronpy.core.model.references import may_have_references
 from dkronpy.core.model.runs.files import NO_FILES_IN_STORE, find_file_options
 from dkronpy.core.options import executors
 from dkronpy.core.options.dkron_compat import Notes
-from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields, restore_hidden_options
+from dkronpy.core.options.hidden_options import NOTHING_HIDDEN_MESSAGE, find_marker_fields
 from dkronpy.core.options.http import find_slow_pattern
 from dkronpy.core.options.options import OptionType, option_types
 from dkronpy.core.options.processors import PROCESSORS, check_processors
-from dkronpy.core.options.script_fields import find_script_mistakes, to_long_patch
+from dkronpy.core.options.script_fields import find_script_mistakes
 from dkronpy.core.options.stopping import with_stop_line
 from dkronpy.core.options.text_mistakes import find_misplaced_placeholders, find_text_mistakes
 from dkronpy.core.planner.timing.exclusions import Exclusions, blackout_spans
@@ -43,18 +41,13 @@ from dkronpy.core.planner.timing.fires import (
 from dkronpy.core.schedule import Schedule, ScheduleError
 from dkronpy.core.schedule.icalendar import check_rule_budget
 from dkronpy.core.schedule.zones import add_time_offsets
-from dkronpy.core.values import environment
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import object_or_empty, scalar_text
 from dkronpy.core.values.units import TimeNs, parse_bytes
-from dkronpy.storage.catalog.job_names import renamed_job_hint
-from dkronpy.storage.catalog.mirror import Mirror
-from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, describe_past_schedule, inherit_shadow
+from dkronpy.storage.catalog.writers.jobs import describe_past_schedule
 
-# ---- Turns users' input into jobs that can be stored. Beyond the model's checks, this checks schedules, tags,
-# calendars and the current time.
-
+MAX_BULK_BYTES: Final = 64 << 20
+MAX_ERRORS: Final = 1000
 MAX_JOB_BYTES: Final = 128_000
 """The size of a job is limited because its commit contains it twice: as the job and as the edit."""
 MIN_MEMORY_BYTES: Final = 1 << 20
@@ -64,43 +57,62 @@ _RESTORED_BUDGET_SCALE: Final = 10
 
 
 def validate_job(data: object, dialect: Dialect, known: KnownNames, *, now: TimeNs, old: Job | None = None) -> Job:
-    """Return the job that a decoded JSON object describes, in the short or the long form. Raises SpecError with every
-    problem.
+    """Like `read_job`, for jobs that are only looked at. Those that are to be written go through `admit`."""
+    return read_job(data, dialect, known, now, old)[0]
+
+
+def read_job(
+    data: object,
+    dialect: Dialect,
+    known: KnownNames,
+    now: TimeNs,
+    old: Job | None = None,
+    first_step: Job | None = None,
+    check: Callable[[Job], executors.Problems] = lambda _: [],
+) -> tuple[Job, Notes]:
+    """Return the job that a decoded JSON object describes, in the short or the long form, and what was amended or will
+    be ignored for Dkron's sake. Raises SpecError with every problem, including those that `check` finds.
 
     `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
-    and it supplies a missing field `shadow` and the values for the markers of hidden options."""
-    return read_job(data, dialect, known, now=now, old=old)[0]
-
-
-def read_job(data: object, dialect: Dialect, known: KnownNames, *, now: TimeNs, old: Job | None) -> tuple[Job, Notes]:
-    """Like `validate_job`, but also return what was amended or will be ignored for Dkron's sake."""
+    and it supplies what `kept_fields.py` says, as does the `first_step` of the job's chain."""
+    if isinstance(data, Job):  # It was stored before, so only what it refers to can be missing.
+        own_errors = [*find_variable_errors(data, ALL_NAMES)]
+        lost = (each for each in find_variable_errors(data, known.variables or ()) if each not in own_errors)
+        if errors := [*find_unknown_names(data, None, known), *lost, *check(data)]:
+            raise SpecError(errors)
+        return data, []
     if not isinstance(data, dict):
         return parse_job(data), []  # This raises the error.
     document, notes = translate(data, dialect)
-    document = with_kept_fields(document, old)
+    document = with_kept_fields(document, old, first_step)
     if dialect is not Dialect.BACKUP:
         try:
-            return _check(document, dialect, known, now, old, amended=False), notes
+            return _check(document, dialect, known, now, old, check, amended=False), notes
         except SpecError:  # A request is only amended if it is invalid, so that a stored job can be saved as it is.
             if not dialect.amends:
                 raise
-    job = _check(amend(document, dialect, notes), dialect, known, now, old, amended=True)
+    job = _check(amend(document, dialect, notes), dialect, known, now, old, check, amended=True)
     return job, [*notes, *check_processors(job.processors)]
 
 
 def _check(
-    data: dict[str, Any], dialect: Dialect, known: KnownNames, now: TimeNs, old: Job | None, *, amended: bool
+    data: dict[str, Any],
+    dialect: Dialect,
+    known: KnownNames,
+    now: TimeNs,
+    old: Job | None,
+    check: Callable[[Job], executors.Problems],
+    *,
+    amended: bool,
 ) -> Job:
-    unchecked: Container[str] = ()
-    if markers := find_marker_fields(data):
-        data = data if old is None else restore_hidden_options(data, old)
-        if dialect is Dialect.OFFLINE:
-            unchecked = markers
-        elif lost := find_marker_fields(data):
-            raise SpecError([(field, NOTHING_HIDDEN_MESSAGE) for field in lost])
-    data, unreadable = _with_offsets(data)
+    unchecked = find_marker_fields(data)
+    if unchecked and dialect is not Dialect.OFFLINE:
+        raise SpecError([(field, NOTHING_HIDDEN_MESSAGE) for field in unchecked])
+    given = data
+    data, unreadable = _with_offsets(without_removed_options(data))
 
     def complete(job: Job) -> Job:
+        job = with_kept_values(job, given, old, dialect)
         return job if dialect.is_foreign else _with_own_meaning(job, old, known)
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
@@ -110,6 +122,7 @@ def _check(
             return
         yield from _timing_errors(job, old, dialect, now, unreadable)
         yield from find_unknown_names(job, old, known)
+        yield from check(job)
         has_invalid_parameters = data.get("parameters") and not job.parameters  # They have their own errors.
         if dialect is not Dialect.BACKUP and not has_invalid_parameters:
             yield from _variable_errors(job, old, dialect, known)
@@ -132,7 +145,7 @@ def _check(
         raise SpecError([("", f"the job is too large: at most {MAX_JOB_BYTES} bytes are allowed")])
     if old is not None and old.every_node is None and job.every_node == old.runs_on_every_node and not old.tags:
         job = msgspec.structs.replace(job, every_node=None)  # The API shows None as true or false, which is no edit.
-    return job if has_shadow_field(data) else inherit_shadow(job, old)
+    return job
 
 
 def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
@@ -159,11 +172,6 @@ def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNa
     errors = find(job)
     kept = find(old) if errors and old is not None else []
     return [error for error in dict.fromkeys(errors) if error not in kept]
-
-
-def has_shadow_field(data: object) -> bool:
-    """Whether a job's decoded JSON object sets `shadow`, with which fires are recorded but start nothing."""
-    return isinstance(data, dict) and data.get("shadow") is not None
 
 
 def _executor_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNames) -> Iterator[tuple[str, str]]:
@@ -327,84 +335,3 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
 def name_in(data: object) -> str | None:
     """Return the field `name` of a decoded JSON object; None if it is missing or not a name."""
     return scalar_text(data.get("name")) if isinstance(data, dict) else None
-
-
-def apply_job_patch(job: Job, patch: dict[str, Any]) -> dict[str, Any]:
-    """Return the job as a JSON object, with the patch merged into it (RFC 7396). An object for the job's `env` changes
-    single variables, although the job shows them as text. Raises SpecError."""
-    shown = job.to_document()
-    patch = to_long_patch(patch, job.executor)
-    config = patch.get("executor_config")
-    if job.executor == "shell" and isinstance(config, dict) and isinstance(config.get("env"), dict):
-        env = environment.parse_environment(job.executor_config.get("env") or "{}")
-        shown["executor_config"] = {**job.executor_config, "env": env}
-    return merge_patch(shown, patch) | dict(list_cleared_fields(patch))
-
-
-def merge_patch(target: Any, patch: Any) -> Any:
-    """Apply an RFC 7396 merge patch: merge objects, remove keys set to null, replace anything else. The recursion is
-    safe, because decoding JSON limits the depth."""
-    if not isinstance(patch, dict):
-        return patch
-    result = {**target} if isinstance(target, dict) else dict[str, Any]()
-    for key, value in cast("dict[str, Any]", patch).items():
-        if value is None:
-            result.pop(key, None)
-        else:
-            result[key] = merge_patch(result.get(key), value)
-    return result
-
-
-# ---- What requests with many jobs have in common: their size, and the order in which jobs are written.
-
-MAX_BULK_BYTES: Final = 64 << 20
-MAX_ERRORS: Final = 1000
-_BATCH_JOBS: Final = 64
-
-
-def order_in_batches(
-    jobs: Mapping[str, Job],
-    mirror: Mirror | None,
-    path: Callable[[str], str] = str,
-    coming: Container[str] = (),
-    sees: Callable[[str, str], bool] = lambda _job, _parent: True,
-) -> list[list[str]]:
-    """Return the names of the jobs in batches to be written one after the other. The jobs of a batch can be written at
-    the same time, because their parents are stored or in an earlier batch. Chains are finished before others are begun,
-    because the leader holds back a new job, and checks it in every turn, until its dependents are written.
-
-    `path` returns a job's position in the request, for errors. Jobs that are `coming` count as stored. A parent that
-    `sees(job, parent)` hides from the author counts as missing. Raises SpecError if parents are missing, too many, or
-    form a loop. Without a `mirror`, no parent counts as missing."""
-    stored = mirror.jobs if mirror else dict[str, Versioned[Job]]()
-
-    def parents(name: str) -> tuple[str, ...]:
-        if name in jobs:
-            return jobs[name].parents
-        return () if (found := stored.get(name)) is None else found.value.parents
-
-    def field(name: str) -> str:
-        return f"{path(name)}.{'parent_job' if jobs[name].parent_job else 'depends_on'}"
-
-    errors: list[tuple[str, str]] = []
-    dependents = Counter(parent for job in jobs.values() for parent in job.parents)
-    if mirror:
-        dependents.update({name: len(mirror.dependents.get(name, set()).difference(jobs)) for name in dependents})
-    over_limit = {parent: count for parent, count in dependents.items() if count > MAX_DEPENDENTS}
-    try:
-        batches = topological_layers({name: parents(name) for name in jobs}, _BATCH_JOBS)
-        for name, job in jobs.items():
-            for parent in job.parents:
-                if mirror and not (parent in jobs or (parent in stored and sees(name, parent)) or parent in coming):
-                    renamed = renamed_job_hint(mirror, parent, functools.partial(sees, name))
-                    text = renamed or f"there is no job {parent!r}, neither here nor on the server"
-                    errors.append((field(name), text))
-                if count := over_limit.pop(parent, 0):
-                    errors.append((field(name), f"{parent!r} is the parent of {count} jobs: at most {MAX_DEPENDENTS}"))
-            if job.parents and len(find_ancestors(name, parents, MAX_ANCESTORS + 1)) > MAX_ANCESTORS:
-                errors.append((field(name), f"a job has at most {MAX_ANCESTORS} ancestors"))
-    except DependencyLoopError as error:
-        raise SpecError([(field(next(name for name in error.path if name in jobs)), str(error))]) from None
-    if errors:
-        raise SpecError(errors[:MAX_ERRORS])
-    return batches

@@ -5,19 +5,19 @@ from typing import Annotated, Final
 import msgspec
 from aiohttp.web import Request
 
-from dkronpy.api.base.access import author_of, raise_refusals
+from dkronpy.api.base.access import author_of
 from dkronpy.api.base.days import with_days
 from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
 from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, RunId
-from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS, check_fields
+from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS
 from dkronpy.api.jobs.audit_log import audited_values
 from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.doors import admit_allowed, door_of
 from dkronpy.api.jobs.node_filters import read_node_filter
 from dkronpy.api.jobs.placement import Placements, candidates_of, refusal_warnings
-from dkronpy.api.jobs.validation import find_warnings, name_in, validate_job
 from dkronpy.api.runs.trial_inputs import TrialInputs, find_missing_inputs
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
@@ -63,14 +63,14 @@ class TrialRoutes(ContextResource, tag="jobs"):
         is skipped if the job's `concurrency` or groups would make it wait, and killed after an hour. Its result is
         deleted 10 minutes after its end. Without `inputs_of`, it gets the newest results of its parents."""
         visibility = self._visibility_of(request)
-        stored = visibility.get_job(name_in(data) or "")
-        old = None if stored is None else stored.value
-        check_fields(request, Job, data, (*JOB_RESPONSE_FIELDS, *_OWN_FIELDS), old)
-        scope = self._context.scope(request)
+        door = door_of(self._context, request, Dialect.OWN)
+        door.other_fields = (*JOB_RESPONSE_FIELDS, *_OWN_FIELDS)
         document = {**data, "schedule": data.get("schedule") or "@manually"}
-        job = validate_job(document, Dialect.OWN, self._context.known_names(request), now=self._now(), old=old)
-        raise_refusals(scope.refusals(self._mirror.definitions.get(job.name), job))
         nodes = data.get("nodes")
+        if nodes and not (data.get("depends_on") or data.get("parent_job")):
+            document.setdefault("every_node", True)
+        plan = admit_allowed(document, door)
+        job = plan.job
         spec = parse_trigger(
             {"type": "trial", "parameters": data.get("values"), "nodes": None if nodes == "all" else nodes}
         )
@@ -87,7 +87,7 @@ class TrialRoutes(ContextResource, tag="jobs"):
         trigger = msgspec.structs.replace(trigger, only=only)
         trigger = await TrialInputs(self._context).add_to(trigger, job, data.get("inputs_of"), visibility)
         name, run_id = await self._catalog.trials.start(job, trigger, audited_values(job))
-        warnings = [*find_warnings(job), *find_missing_inputs(job, trigger, visibility)]
+        warnings = [*plan.warnings, *find_missing_inputs(job, trigger, visibility)]
         refusing = candidates_of(self._services).for_job(job).refusing if nodes == "all" else ()
         if refusing and (obstacle := executor_obstacle(job, refusing)):
             warnings.append(("nodes", f"some nodes are left out: {obstacle.refusals}"))

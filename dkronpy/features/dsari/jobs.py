@@ -8,13 +8,13 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from dkronpy.api.base.known_names import KnownNames, with_names
+from dkronpy.api.jobs.admission import Door, admit
 from dkronpy.api.jobs.dialects import Dialect
-from dkronpy.api.jobs.validation import find_warnings, merge_patch, validate_job
+from dkronpy.api.jobs.merge_patch import merge_patch
 from dkronpy.core.model import names as job_names
 from dkronpy.core.model.job import Concurrency, HashMethod, Job
 from dkronpy.core.planner.starting.run_variables import JOB_GROUP_KEY
 from dkronpy.core.schedule.hashing import weekday_change_note
-from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
 from dkronpy.features.alerts.model.untagged import ANY_SERVER_TAGS
 from dkronpy.features.dsari.config import DsariConfig, DsariJob, parse_config
@@ -22,6 +22,7 @@ from dkronpy.features.dsari.config_files import MergedConfig, read_config_files
 from dkronpy.features.dsari.rules import RuleTranslation, translate_rule
 from dkronpy.features.dsari.values import DsariConfigError, DsariProblem
 from dkronpy.storage.catalog.writers.jobs import describe_past_schedule
+from dkronpy.util.work import finish
 
 # ---- Job names.
 
@@ -93,18 +94,14 @@ def load_job_directory(
     config = parse_config(merged)
     known = {job.name: job for job in stored}
     converted = convert_jobs(config, [job for job in known.values() if source in (job.source, job.removed_from)], known)
-    names = names.for_batch()._replace(groups=with_names(names.groups, config.groups))
+    names = names._replace(groups=with_names(names.groups, config.groups))
+    # The door has no clock, because a time in the past is not always an error.
+    admission = finish(admit([each.value for each in converted], Door(Dialect.FOREIGN, names, stored=known)))
     jobs: dict[str, Job] = {}
-    problems: list[DsariProblem] = []
+    problems = [DsariProblem(_locate(converted[index], field), text) for index, field, text in admission.errors]
     warnings = [*config.warnings]
-    for document in converted:
-        old = known.get(document.name)
-        try:
-            # A time in the past is checked below, because it is not always an error.
-            job = validate_job(document.value, Dialect.FOREIGN, names, now=0, old=old)
-        except SpecError as error:
-            problems += [DsariProblem(_locate(document, field), text) for field, text in error.errors]
-            continue
+    for plan in admission.plans.values():
+        document, job, old = converted[plan.position], plan.job, plan.old
         if past := describe_past_schedule(job, old, now):
             if old is None and job.ephemeral:  # It has probably run, and was then deleted.
                 text = "is in the past, so this ephemeral job is left out: remove it, or write a future time"
@@ -113,7 +110,7 @@ def load_job_directory(
                 problems.append(DsariProblem(_locate(document, "schedule"), past))
         else:
             jobs[job.name] = msgspec.structs.replace(job, source=source)
-            warnings += [DsariProblem(_locate(document, field), text) for field, text in find_warnings(job)]
+            warnings += [DsariProblem(_locate(document, field), text) for field, text in plan.warnings]
             warnings += [DsariProblem(_locate(document, "schedule"), text) for text in document.translation.differences]
             if job.hash is HashMethod.DSARI and (text := weekday_change_note(job.schedule, job.hash_id or job.name)):
                 warnings.append(DsariProblem(_locate(document, "schedule"), text))

@@ -7,7 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.api.jobs.dialects import Dialect
-from dkronpy.api.jobs.validation import apply_job_patch, find_warnings, merge_patch
+from dkronpy.api.jobs.merge_patch import apply_job_patch, merge_patch
+from dkronpy.api.jobs.validation import find_warnings
 from dkronpy.core.options import executors
 from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption
 from dkronpy.core.values.fields import SpecError

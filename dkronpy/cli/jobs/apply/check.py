@@ -1,17 +1,12 @@
 """Implements `dkron apply --check`, which calls the server's validation in this process."""
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import Any, Final
 
-from dkronpy.api.base.known_names import ANY_NAMES, MatchingNames
+from dkronpy.api.jobs.admission import FILE_FIELDS, Door, admit
+from dkronpy.api.jobs.apply_plan import strict_message
 from dkronpy.api.jobs.dialects import Dialect
-from dkronpy.api.jobs.file_checks import check_job, find_former_names, strict_message
-from dkronpy.api.jobs.validation import order_in_batches, validate_job
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
-from dkronpy.core.model.chain_index import ChainIndex
-from dkronpy.core.model.graph_checks import JobGraph, find_graph_errors
-from dkronpy.core.model.job import Job
 from dkronpy.core.options.executors import find_executor
 from dkronpy.core.options.hidden_options import find_marker_fields
 from dkronpy.core.options.options import FieldProblem, Problems
@@ -30,6 +25,7 @@ from dkronpy.features.documents.files import (
 from dkronpy.features.documents.kinds import PlannedChange
 from dkronpy.plugins import packaged
 from dkronpy.util.plain_text import pluralize
+from dkronpy.util.work import finish
 
 _UNCHECKED_NOTE: Final = """\
 Only a server can check where the jobs run, what your roles allow, what is pruned, whether a new schedule is in the
@@ -69,43 +65,22 @@ def load_plugins() -> None:
     found.installed()
 
 
-def check_new_job(data: dict[str, Any], now: int = 0) -> tuple[Job, Problems]:
-    """Return a job and its warnings. Raises SpecError. By default no time is past, because a server keeps a job whose
-    time has come, and its file must not begin to fail then."""
-    hidden = find_marker_fields(data)
-    job, warnings = check_job(data, None, partial(validate_job, dialect=Dialect.OFFLINE, known=ANY_NAMES, now=now))
-    pairs = [(field, message) for field, message in warnings if field not in hidden]
-    return job, pairs + [(field, _HIDDEN_WARNING) for field in hidden if field not in job.intended]
-
-
 def _check_jobs(documents: Sequence[dict[str, Any]], *, strict: bool) -> tuple[Problems, Problems]:
-    """Return the errors and the warnings, with fields as the server names them."""
-    errors: list[FieldProblem] = []
-    warnings: list[FieldProblem] = []
-    jobs: dict[str, Job] = {}
-    paths: dict[str, str] = {}
-    for index, document in enumerate(documents):
-        path = f"jobs.{index}"
-        try:
-            job, notes = check_new_job(document)
-        except SpecError as error:
-            errors += [(f"{path}.{field}", text) for field, text in error.errors]
-        else:
-            jobs[job.name] = job
-            paths[job.name] = path
-            warnings += [(f"{path}.{field}", strict_message(field, text) if strict else text) for field, text in notes]
+    """Return the errors and the warnings, with fields as the server names them. No time is past, because a server keeps
+    a job whose time has come, and its file must not begin to fail then."""
     try:
-        find_former_names(documents)
-        order_in_batches(jobs, None, paths.__getitem__)
+        admission = finish(admit(documents, Door(Dialect.OFFLINE, other_fields=FILE_FIELDS)))
     except SpecError as error:
-        errors += error.errors
-    # A step by itself may belong to a chain that only the server has.
-    chains = {job.chain for job in jobs.values() if job.first_step}
-    whole = {name: job for name, job in jobs.items() if not job.chain or job.chain in chains}
-    graph = JobGraph({}, {}, ChainIndex(), MatchingNames(lambda name: not name.startswith("PARENT_")))
-    for name, field, message in () if errors else find_graph_errors(graph, whole):
-        errors.append((f"{paths[name]}.{field}", message))
-    return errors, warnings
+        return error.errors, []
+    warnings: list[FieldProblem] = []
+    for plan in admission.plans.values():
+        hidden = find_marker_fields(documents[plan.position])
+        plan.warnings = [(field, text) for field, text in plan.warnings if field not in hidden]
+        for field in hidden:
+            plan.warn(field, _HIDDEN_WARNING)
+        for field, text in plan.warnings:
+            warnings.append((f"jobs.{plan.position}.{field}", strict_message(field, text) if strict else text))
+    return admission.problems, warnings
 
 
 def _find_error(plan: PlannedChange) -> str:

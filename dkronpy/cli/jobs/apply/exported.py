@@ -8,7 +8,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, cast
 
-from dkronpy.cli.jobs.apply.check import check_new_job, load_plugins, needs_plugins
+from dkronpy.api.jobs.admission import FILE_FIELDS, Door, admit_one
+from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.cli.jobs.apply.check import load_plugins, needs_plugins
 from dkronpy.cli.jobs.apply.steps import collapse_steps
 from dkronpy.client import Client, Refused
 from dkronpy.console.chain_names import fetch_job_or_steps, order_steps
@@ -140,7 +142,7 @@ def _export_job(context: CommandContext, shown: Any, job: Job, *, mask: bool) ->
     fix = "is hidden, because it seems to hold a password: use dkron secret set, and write {{secret: NAME}}"
     problems = [(field, fix) for field in find_marker_fields(document)]
     try:
-        check_new_job(document, time.time_ns())
+        admit_one(document, Door(Dialect.OFFLINE, now=time.time_ns(), other_fields=FILE_FIELDS))
     except SpecError as error:
         problems += error.errors
     for field, message in problems:

@@ -11,9 +11,9 @@ from dkronpy.api.base.parameters import InBody
 from dkronpy.api.base.responses import FieldErrorSchema, parse_field
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.visibility import Visibility
+from dkronpy.api.jobs.admission import Door, admit_one
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.schedules import FireSchema, describe_schedule, next_fires
-from dkronpy.api.jobs.validation import find_warnings, validate_job
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule.zones import get_zone
@@ -106,14 +106,16 @@ class CrontabRoutes(ContextResource, tag="jobs"):
             return msgspec.structs.replace(row, errors=[FieldErrorSchema("", line.problem)])
         now = self._now()
         try:
-            job = validate_job(document, Dialect.OWN, known, now=now)
+            plan = admit_one(
+                document, Door(Dialect.POSTED, known, now, refusals=self._context.scope_of(visibility).refusals)
+            )
         except SpecError as error:
             return msgspec.structs.replace(row, errors=[FieldErrorSchema(*each) for each in error.errors])
-        errors = [*self._context.scope_of(visibility).refusals(None, job)]
+        job, errors = plan.job, [*plan.refusals]
         if shared or job.name in visibility.jobs:
             errors.append(("name", f"is that of {'another line' if shared else 'an existing job'}: choose another one"))
         await self._mirror.compiler.compile([job])
-        mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in find_warnings(job)]
+        mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in plan.warnings]
         return msgspec.structs.replace(
             row,
             description=describe_schedule(job),

@@ -11,9 +11,9 @@ from enum import StrEnum
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from dkronpy.api.base.known_names import ANY_NAMES
+from dkronpy.api.jobs.admission import Door, admit_one
 from dkronpy.api.jobs.dialects import Dialect
-from dkronpy.api.jobs.validation import validate_job
+from dkronpy.api.jobs.kept_fields import find_kept_fields
 from dkronpy.client import Client, Job, NotFound, Refused
 from dkronpy.core.model import job as model
 from dkronpy.core.model.backup_fields import BackupCounters, parse_counters
@@ -187,7 +187,9 @@ def _plan_job(
     if job.problem:
         return ImportPlan(job, ImportAction.REFUSED, job.problem)
     if stored is not None:
-        job = _with_kept_fields(job, stored)
+        job = dataclasses.replace(
+            job, document=job.document | find_kept_fields(job.document, stored, job.suggested_fields)
+        )
     plan = ImportPlan(job, ImportAction.CREATED)
     new: model.Job | None = None
     with_defaults = {name: job.document.get(name, default) for name, default in _JOB_DEFAULTS.items()}
@@ -195,7 +197,7 @@ def _plan_job(
         # Parsing is skipped if the server already shows the job as the import writes it.
         if stored is None or _differences(stored, with_defaults):
             dialect = Dialect.BACKUP if job.origin in ("Dkron", "dkronpy") else Dialect.FOREIGN
-            new = validate_job(job.document, dialect, ANY_NAMES, now=0)
+            new = admit_one(job.document, Door(dialect)).job
         if not _COUNTER_FIELDS.isdisjoint(job.document):
             plan.has_stale_counters = _has_stale_counters(stored, parse_counters(job.document))
     except SpecError as error:
@@ -290,12 +292,6 @@ def _describe_conflict(job: ImportedJob, stored: Mapping[str, Any], fields: Sequ
     source = f"was imported from {old_source}" if old_source else "was not imported"
     fix = "--replace overwrites it. To keep both, import this one alone with --prefix"
     return f"the job with this name here {source} and {differs}: {fix}"
-
-
-def _with_kept_fields(job: ImportedJob, stored: Mapping[str, Any]) -> ImportedJob:
-    """Return the job with the fields that an existing one keeps."""
-    kept = {name: stored[name] for name in job.suggested_fields if name in stored}
-    return dataclasses.replace(job, document={**job.document, **kept})
 
 
 def _differences(old: Mapping[str, Any], new: Json) -> list[str]:

@@ -16,8 +16,11 @@ from dkronpy.api.base.requests import as_object
 from dkronpy.api.base.responses import parse_field
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Timestamp, one_of
-from dkronpy.api.jobs.apply import BULK_SCHEMAS, preview_exclusions, read_bulk_json, validate_jobs
+from dkronpy.api.jobs.admission import FILE_FIELDS, Door
+from dkronpy.api.jobs.apply import BULK_SCHEMAS, preview_exclusions, read_bulk_json
 from dkronpy.api.jobs.apply_plan import after_renames
+from dkronpy.api.jobs.dialects import Dialect
+from dkronpy.api.jobs.doors import admit_all
 from dkronpy.api.jobs.validation import MAX_ERRORS
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.nodes.member import Member
@@ -243,7 +246,9 @@ class WhatIfRoutes(ContextResource, tag="jobs"):
         context = self._context
         visibility = self._visibility_of(request)
         calendars = (context.calendars.keys() | spec.calendars.keys()) - {*spec.deleted_calendars}
-        checked, _ = await validate_jobs(context, visibility, spec.jobs, ANY_NAMES._replace(calendars=calendars))
+        known = ANY_NAMES._replace(calendars=calendars)
+        door = Door(Dialect.OWN, known, self._now(), visibility, other_fields=FILE_FIELDS, removed=spec.deleted_jobs)
+        checked = (await admit_all(spec.jobs, door)).plans
         current = await context.compiled_definitions(request)
         new_names = {plan.former_name: name for name, plan in checked.items() if plan.former_name}
         finished = [name async for name, job in cooperatively(current.items()) if is_spent(self._mirror, job)]

@@ -3,7 +3,7 @@ in the same commit, and the leader acts on these edits. A shadow job is schedule
 
 import contextlib
 import functools
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind, changed_fields
 from dkronpy.core.model.deleted_job import DeletedJob, TrashId
-from dkronpy.core.model.dependency import DependencyLoopError
+from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors
 from dkronpy.core.model.job import Edit, Job, keep_revision
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
@@ -80,97 +80,26 @@ class JobRecordWriter(Writer):
         traceparent: str = "",
         state: JobState | None = None,
         take: bool = False,
-        since: TimeNs | None = None,
-        keep_shadow: bool = False,
-        dependents: int = 0,
-        restoring: bool = False,
-        check: Callable[[Job | None], object] = lambda _: None,
-    ) -> JobWriteResult:
-        """Create or replace a job. With `run`, also request a run. `state` has counters from a backup. `since`
-        backdates a new job, so that it is due from that time on. `check` gets the replaced job and may raise an error.
-        With `keep_shadow`, the job inherits `shadow` from the replaced job. A new job doesn't fire before the
-        caller has also written that many `dependents` of it. Only when `restoring` may the schedule be in the past.
-
-        A job that was loaded from a directory can only be replaced from that directory, or with `take`. Raises
-        ParentNotFoundError, OwnedByDirectoryError, EditConflictError or another JobError."""
-
-        def make(old: Job | None) -> Job:
-            check(old)
-            return inherit_shadow(job, old) if keep_shadow else job
-
-        return await self._write(
-            job.name,
-            make,
-            by=by,
-            expect=expect,
-            run=run,
-            traceparent=traceparent,
-            state=state,
-            take=take,
-            backdate=since,
-            dependents=dependents,
-            restoring=restoring,
-        )
-
-    async def catch_up_with(self, name: str) -> None:
-        """Return once the mirror shows the job, if the store has it."""
-        try:
-            key = self._keys.job(check_name(name))
-        except ValueError:  # No job has such a name.
-            return
-        await self._catch_up(key)
-
-    async def change(
-        self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False
-    ) -> JobWriteResult:
-        """Replace an existing job by `edit(job)`, and detach it from the directory that it was loaded from, if any.
-        Raises JobNotFoundError and what `put` raises."""
-
-        def make(old: Job | None) -> Job:
-            if old is None:
-                raise writing.JobNotFoundError(name)
-            return msgspec.structs.replace(edit(old), source="", removed_from="")
-
-        return await self._write(name, make, by=by, expect=expect, take=take)
-
-    async def undelete(self, id: TrashId, job: Job, *, by: str) -> JobWriteResult:
-        """Create `job` in place of a job in the trash, whose runs and edits the leader then moves back. Raises
-        JobNotFoundError, RecordExistsError and what `put` raises."""
-
-        def make(old: Job | None) -> Job:
-            if (deleted := self._mirror.trash.get(id)) is None or not deleted.value.is_waiting:
-                raise writing.JobNotFoundError(job.name)
-            if old is not None:
-                raise writing.RecordExistsError("name", f"another job is called {job.name!r} now: rename that first")
-            return job
-
-        deleted = self._mirror.trash[id].value
-        counters = msgspec.structs.replace(deleted.counters, decided=deleted.since)
-        return await self._write(job.name, make, by=by, state=counters, restoring=True, undeleted=id)
-
-    async def _write(
-        self,
-        name: str,
-        make: Callable[[Job | None], Job],
-        *,
-        by: str,
-        expect: int | None = None,
-        run: bool = False,
-        traceparent: str = "",
-        state: JobState | None = None,
-        take: bool = False,
         backdate: TimeNs | None = None,
         dependents: int = 0,
         restoring: bool = False,
         undeleted: TrashId | None = None,
+        make: Callable[[Job | None], Job] | None = None,
     ) -> JobWriteResult:
-        keys = self._keys
+        """Create or replace a job. With `run`, also request a run. `state` has counters from a backup. `backdate` makes
+        a new job due from that time on. A new job doesn't fire before the caller has also written that many
+        `dependents` of it. Only when `restoring` may the schedule be in the past. `make` gets the job that is replaced,
+        again after each conflict, and returns what to write instead of `job`.
+
+        A job that was loaded from a directory can only be replaced from that directory, or with `take`. Raises
+        ParentNotFoundError, OwnedByDirectoryError, EditConflictError or another JobError."""
+        keys, name, given = self._keys, job.name, job
         while True:
             current = self._mirror.jobs.get(name)
             _check_expected(current, expect)
             old = None if current is None else current.value
             now = self._now()
-            job = _inherit_set(make(old), old)
+            job = given if make is None else make(old)
             deleted = None if undeleted is None else (keys.trash(*undeleted), self._mirror.trash[undeleted])
             if old is None:
                 self._check_not_renaming(name, *_RENAME_STAGES)
@@ -238,6 +167,43 @@ class JobRecordWriter(Writer):
                 current = Versioned(job, revision)
             assert current is not None, "an unchanged job was stored before"
             return JobWriteResult(current, old is None, run_id)
+
+    async def catch_up_with(self, name: str) -> None:
+        """Return once the mirror shows the job, if the store has it."""
+        try:
+            key = self._keys.job(check_name(name))
+        except ValueError:  # No job has such a name.
+            return
+        await self._catch_up(key)
+
+    async def change(
+        self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False
+    ) -> JobWriteResult:
+        """Replace an existing job by `edit(job)`, and detach it from the directory that it was loaded from, if any.
+        Raises JobNotFoundError and what `put` raises."""
+
+        def make(old: Job | None) -> Job:
+            if old is None:
+                raise writing.JobNotFoundError(name)
+            job = edit(old)
+            return msgspec.structs.replace(job, source="", removed_from="", pruned=job.pruned and job.disabled)
+
+        return await self.put(Job(name), make=make, by=by, expect=expect, take=take)
+
+    async def undelete(self, id: TrashId, job: Job, *, by: str) -> JobWriteResult:
+        """Create `job` in place of a job in the trash, whose runs and edits the leader then moves back. Raises
+        JobNotFoundError, RecordExistsError and what `put` raises."""
+
+        def make(old: Job | None) -> Job:
+            if (deleted := self._mirror.trash.get(id)) is None or not deleted.value.is_waiting:
+                raise writing.JobNotFoundError(job.name)
+            if old is not None:
+                raise writing.RecordExistsError("name", f"another job is called {job.name!r} now: rename that first")
+            return job
+
+        deleted = self._mirror.trash[id].value
+        counters = msgspec.structs.replace(deleted.counters, decided=deleted.since)
+        return await self.put(job, make=make, by=by, state=counters, restoring=True, undeleted=id)
 
     def _may_have_old_edits(self, name: str, now: TimeNs) -> bool:
         """Return whether a deleted job with this name may have left edits in the store."""
@@ -424,7 +390,11 @@ class JobRecordWriter(Writer):
         """Check the job's parents. Return guards that keep its ancestors as they are."""
         if not job.parents:
             return []
-        for error in parent_errors(self._mirror, job):
+        mirror = self._mirror
+        excess = find_relative_errors(
+            job, mirror.definitions, lambda name: len({job.name, *mirror.dependents.get(name, ())})
+        )
+        for error in (*find_missing_parents(mirror, job), *excess):
             raise error
         names = [ancestor.name for ancestor in ancestors_of(self._mirror, job)]
         return [guard_unchanged(self._keys.job(name), self._mirror.jobs[name]) for name in names]
@@ -458,45 +428,44 @@ def describe_past_schedule(job: Job, old: Job | None, now: TimeNs) -> str:
     return f"{job.schedule!r} is in the past: write a future time"
 
 
-def inherit_shadow(job: Job, old: Job | None) -> Job:
-    """Return `job` with the `shadow` flag of the job that it replaces. This is for requests that don't mention the
-    flag, so that a shadow job doesn't start running by accident."""
-    shadow = old is not None and old.shadow
-    return job if job.shadow == shadow else msgspec.structs.replace(job, shadow=shadow)
-
-
-def _inherit_set(job: Job, old: Job | None) -> Job:
-    """Keep a job in its set when it is edited elsewhere, or it could never be pruned. Enabling it ends `pruned`."""
-    if old is not None and old.applied_set and not job.applied_set:
-        job = msgspec.structs.replace(job, applied_set=old.applied_set, pruned=old.pruned)
-    return msgspec.structs.replace(job, pruned=False) if job.pruned and not job.disabled else job
-
-
-def parent_errors(
-    mirror: Mirror, job: Job, can_see: Callable[[str, str], bool] = lambda _job, _parent: True
+def find_missing_parents(
+    mirror: Mirror,
+    job: Job,
+    can_see: Callable[[str, str], bool] = lambda _job, _parent: True,
+    coming: Container[str] = (),
 ) -> Iterator[writing.JobError]:
-    """Yield what is wrong with the job's parents: they don't exist, form a loop, or are too many. A parent for which
-    `can_see(job, parent)` is false is hidden from the user, and is reported as missing."""
-    field = "parent_job" if job.parent_job else "depends_on"
+    """Yield an error for each parent that is neither stored nor `coming`. One for which `can_see(job, parent)` is false
+    is hidden from the user, and counts as missing."""
     for index, parent in enumerate(job.parents):
-        field_path = field if job.parent_job else f"{field}.parents.{index}.job"
-        if parent != job.name and not (parent in mirror.jobs and can_see(job.name, parent)):
+        if parent != job.name and parent not in coming and not (parent in mirror.jobs and can_see(job.name, parent)):
             renamed = renamed_job_hint(mirror, parent, functools.partial(can_see, job.name))
-            yield writing.ParentNotFoundError(
-                field_path, renamed or f"the parent {parent!r} does not exist: create it first"
-            )
-            continue
-        siblings = mirror.dependents.get(parent, ())
-        if len(siblings) >= MAX_DEPENDENTS and job.name not in siblings:
-            yield writing.JobError(
-                field_path, f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more"
-            )
+            problem = renamed or f"the parent {parent!r} does not exist: create it first"
+            yield writing.ParentNotFoundError(_parent_field(job, index), problem)
+
+
+def find_relative_errors(
+    job: Job, jobs: Mapping[str, Job], count_dependents: Callable[[str], int]
+) -> Iterator[writing.JobError]:
+    """Yield an error if the job would be its own ancestor among the `jobs`, or have too many ancestors or siblings."""
+
+    def parents(name: str) -> tuple[str, ...]:
+        return job.parents if name == job.name else jobs[name].parents if name in jobs else ()
+
+    for index, parent in enumerate(job.parents):
+        if count_dependents(parent) > MAX_DEPENDENTS:
+            problem = f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more"
+            yield writing.JobError(_parent_field(job, index), problem)
+    field = "parent_job" if job.parent_job else "depends_on"
     try:
-        if len(ancestors_of(mirror, job)) > MAX_ANCESTORS:
+        if len(find_ancestors(job.name, parents, MAX_ANCESTORS + 1)) > MAX_ANCESTORS:
             message = f"a job can have at most {MAX_ANCESTORS} ancestors (parents, their parents and so on)"
             yield writing.JobError(field, message)
     except DependencyLoopError as error:
         yield writing.JobError(field, f"{error}: a job can't be its own parent, directly or through others")
+
+
+def _parent_field(job: Job, index: int) -> str:
+    return "parent_job" if job.parent_job else f"depends_on.parents.{index}.job"
 
 
 def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:

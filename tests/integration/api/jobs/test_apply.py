@@ -72,7 +72,7 @@ async def test_parents_come_first(api: TestClient) -> None:
         (job("a", processors={"log": {"forwad": "1"}}), "jobs.1.processors.log.forwad", "did you mean forward?"),
         (job("a", calendars=["gone"]), "jobs.1.calendars.0", "there is no calendar 'gone'"),
         (job("a", notify=["gone"]), "jobs.1.notify.to.0", "there is no channel 'gone'"),
-        (job("a", schedule="", parent_job="gone"), "jobs.1.parent_job", "there is no job 'gone'"),
+        (job("a", schedule="", parent_job="gone"), "jobs.1.parent_job", "'gone' does not exist"),
         (job("a", schedule="", parent_job="a"), "jobs.1.parent_job", "a → a"),
         (job("good"), "jobs.1.name", "name of jobs.0"),
         ({"schedule": "@daily"}, "jobs.1.name", "is missing"),
@@ -95,7 +95,7 @@ async def test_every_problem_is_reported_at_once(api: TestClient) -> None:
     async with api.post("/v1/apply", json={"jobs": jobs}) as response:
         assert response.status == 400
         assert [error["field"] for error in (await response.json(content_type=None))["errors"]] == [
-            *("jobs.0.Tags", "jobs.0.retries", "jobs.1.schedule", "jobs.2.depends_on")
+            *("jobs.0.Tags", "jobs.0.retries", "jobs.1.schedule", "jobs.2.depends_on.parents.1.job")
         ]
 
 

@@ -149,14 +149,13 @@ async def test_the_graph(node: ApiNode, api: TestClient) -> None:
 
 async def test_limits_the_number_of_dependents(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("dkronpy.storage.catalog.writers.jobs.MAX_DEPENDENTS", 2)
-    monkeypatch.setattr("dkronpy.api.jobs.validation.MAX_DEPENDENTS", 2)
     await create(api, "load")
     for name in ("a", "b"):
         await create(api, name, schedule="", parent_job="load")
     more = {**job("c"), "parent_job": "load"}
     assert "already has 2 dependent jobs" in await problem(await api.post("/v1/jobs", json=more), 400, "parent_job")
     told = await problem(await api.post("/v1/restore", json=[more]), 400, "c.parent_job")
-    assert told == Mentions("3 jobs … at most 2")
+    assert told == Mentions("already has 2 dependent jobs")
     async with api.patch("/v1/jobs/b", json={"owner": "me"}) as response:
         assert response.status == 200
 

@@ -69,12 +69,21 @@ async def test_only_a_write_that_names_it_changes_it(
         assert (shown["owner"], shown["shadow"], shown["disabled"]) == (owner, shadow, False)
 
 
-async def test_a_write_keeps_what_another_server_has_just_switched(node: ApiNode, api: TestClient) -> None:
+@pytest.mark.parametrize(("method", "path", "body"), [each for each in WRITES if each[1] != "/v1/apply"])
+async def test_a_write_keeps_what_another_server_has_just_switched(
+    node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch, method: str, path: str, body: Any
+) -> None:
     await create(api)
-    stale = node.mirror.jobs["job1"].value
-    await ask(api, "/v1/jobs/job1", "PATCH", {"shadow": True})
-    written = await node.catalog.jobs.put(replace(stale, owner="a"), by="test", keep_shadow=True)
-    assert (written.job.value.owner, written.job.value.shadow) == ("a", True)
+    put = node.catalog.jobs.put
+
+    async def put_after_another(*arguments: Any, **options: Any) -> Any:
+        await put(replace(node.mirror.jobs["job1"].value, shadow=True), by="test")
+        return await put(*arguments, **options)
+
+    monkeypatch.setattr(node.catalog.jobs, "put", put_after_another)
+    await ask(api, path, method, body(job(owner="a")))
+    shown = await ask(api, "/v1/jobs/job1")
+    assert (shown["owner"], shown["shadow"]) == ("a", True)
 
 
 async def test_a_value_that_is_no_switch_is_refused(api: TestClient) -> None:

@@ -176,7 +176,7 @@ def test_an_object_may_wrap_the_list(client: Client, apply: Apply) -> None:
         (f"[{JOB}, {JOB}]", "line 1: a: is also in"),
         (
             "{name: a, parent_job: gone, executor: shell, executor_config: {command: x}}",
-            "a: parent_job: …no job 'gone'",
+            "a: parent_job: …'gone' does not exist",
         ),
         (
             (
