@@ -81,7 +81,7 @@ def upcoming_fires(schedule: Schedule, after: TimeNs, count: int) -> list[TimeNs
 
 
 def env_at(schedule: Schedule, fire: TimeNs) -> dict[str, str]:
-    """Return the environment variables that a fire gives to its run. If several schedules fire, the last one wins."""
+    """Return the environment variables that a fire gives to its run."""
     if isinstance(schedule, BasicSchedule):
         return {}
     return {name: value for source in schedule.sources(fire) for name, value in source.env.items()}

@@ -21,6 +21,7 @@ from dkronpy.core.planner.missing_nodes import (
 )
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.gate import is_closed
+from dkronpy.core.planner.timing.fires import split_span
 from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import DurationNs, TimeNs
@@ -109,6 +110,10 @@ def find_queue_refusal(
     awaits_node = no_node and trigger is Trigger.SCHEDULE and why_not.reason is Reason.NO_TARGET
     if awaits_node and job.catchup.policy is CatchupPolicy.LATEST:
         return None  # This fire replaces the one that waits.
+    if trigger is Trigger.SCHEDULE and (span := split_span(job)):
+        unfinished = (other.first for other in scheduler.runs.of_job(job.name) if not other.is_complete)
+        if any(0 < run.fire - other.fire < span for other in unfinished):
+            return None  # The runs for one instant take turns, or the same value would be skipped every time.
     overlap = WhyNot(Reason.OVERLAP, why_not.detail)
     # The limit is higher while a node is away, because the job may have to catch up when the node returns.
     waits_for_node = no_node or why_not.reason is Reason.NO_TARGET

@@ -26,7 +26,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.concurrency import find_wait, list_overlapping, next_queued_run
 from dkronpy.core.planner.starting.decisions import launch_run, record_without_running
 from dkronpy.core.planner.starting.gate import GateAnswer, Start, ask_gate, find_reopening
-from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS
+from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, split_span
 from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
 
@@ -158,8 +158,9 @@ def _expire_surplus_fire(scheduler: SchedulerState, job: Job, run_ids: Sequence[
         return None
     waiting = scheduler.runs.queued(job.name)
     fires = [fire for fire in waiting if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
-    if latest_only and len(fires) > 1:
-        return WhyNot(Reason.SUPERSEDED, ReasonDetails(newer=fires[1].run_id)).apply_to(
+    newer = [fire for fire in fires[1:] if not 0 < fire.fire - fires[0].fire < split_span(job)] if latest_only else ()
+    if newer:
+        return WhyNot(Reason.SUPERSEDED, ReasonDetails(newer=newer[0].run_id)).apply_to(
             fires[0], ExecutionState.MISSED, finished=now
         )
     _, missing = find_nodes(scheduler, job)
@@ -225,7 +226,7 @@ def _find_newer_fire(scheduler: SchedulerState, job: Job, run: Execution) -> Gat
     """Give up a fire that was held back, if the job only catches up its newest fire and a newer one can run."""
     if not (run.is_held and run.trigger is Trigger.SCHEDULE and job.catchup.policy is CatchupPolicy.LATEST):
         return None
-    after = max(run.fire, 0 if scheduler.pause is None else scheduler.pause.until)
+    after = max(run.fire + split_span(job), 0 if scheduler.pause is None else scheduler.pause.until)
     schedule = scheduler.schedule(job)
     newer = schedule and scheduler.exclusions.next_fire(job, schedule, after, until=scheduler.now)
     return GateAnswer(ExecutionState.MISSED, WhyNot(Reason.SUPERSEDED)) if newer else None

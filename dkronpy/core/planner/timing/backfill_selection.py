@@ -15,7 +15,7 @@ from dkronpy.core.model.records import MAX_BACKFILL_FIRES, BackfillPolicy
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
-from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, with_own_zone
+from dkronpy.core.planner.timing.fires import compile_schedule, next_fire, readable_schedule, split_span, with_own_zone
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import TimeNs
@@ -74,7 +74,7 @@ def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, p
     job = replace(job, disabled=False)
     fire_index = _FireIndex(past)
     selection = BackfillSelection()
-    for fire_count, (definition, fire) in enumerate(_iterate_past_fires(job, start, end), 1):
+    for fire_count, (definition, fire) in enumerate(_iterate_past_fires(job, start, end + split_span(job)), 1):
         if fire_count > MAX_BACKFILL_FIRES:
             raise TooManyFiresError
         reason = fire_index.omission_reason(definition, fire, policy)

@@ -17,7 +17,7 @@ from dkronpy.core.model.runs.execution import Reason, ReasonDetails
 from dkronpy.core.model.runs.explanation import describe_exclusion
 from dkronpy.core.planner.batch import Decision
 from dkronpy.core.planner.timing.early_fires import contains_fire
-from dkronpy.core.planner.timing.fires import next_fire, too_late_reason, with_own_zone
+from dkronpy.core.planner.timing.fires import next_fire, split_span, too_late_reason, with_own_zone
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.schedule.calendar_events import CalendarEvents, parse_events
@@ -149,7 +149,9 @@ class Exclusions:
             return Decision(job, fire, reason=Reason.PAUSED)
         if (excluded := self.find(job, fire)) is not None:
             return Decision(job, fire, reason=Reason.EXCLUDED, obstacle=excluded.obstacle)
-        reason = too_late_reason(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire, until=now))
+        reason = too_late_reason(
+            job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire + split_span(job), until=now)
+        )
         return Decision(job, fire, reason=reason, env=env_at(schedule, fire) if reason is None else {})
 
     def _applicable_spans(self, job: Job, time: TimeNs) -> Iterable[tuple[str, SpanUnion, TimeNs | None]]:

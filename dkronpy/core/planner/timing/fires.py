@@ -10,6 +10,7 @@ from dkronpy.core.model.runs.execution import Reason
 from dkronpy.core.schedule import Schedule, ScheduleError, env_at, parse
 from dkronpy.core.schedule.base import CombinedSchedule, SchedulePart, ShiftedSchedule, upcoming_fires
 from dkronpy.core.schedule.hashing import hash_in_range
+from dkronpy.core.schedule.split import SplitSchedule, find_disputed
 from dkronpy.core.schedule.zones import default_zone
 from dkronpy.core.values.units import SECOND, DurationNs, TimeNs
 
@@ -56,7 +57,14 @@ def _combine_schedules(job: Job, hash_seed: str) -> Schedule:
         parts.append(SchedulePart(schedule, entry.env))
     if len(parts) > 1 and any(part.schedule.grace is not None for part in parts):
         raise ScheduleError("@after has its own limit for late starts: put it into a separate job", "schedules")
+    if split_span(job):
+        return SplitSchedule(tuple(parts))
     return parts[0].schedule if parts[0].env == {} and len(parts) == 1 else CombinedSchedule(tuple(parts))
+
+
+def split_span(job: Job) -> DurationNs:
+    """Return how far apart the job's fires for one instant can be: see `SplitSchedule`. None is newer than another."""
+    return len(job.schedules) if job.schedules and find_disputed(entry.env for entry in job.schedules) else 0
 
 
 def readable_schedule(job: Job) -> Schedule | None:
@@ -110,7 +118,7 @@ def next_fire(job: Job, schedule: Schedule, after: TimeNs) -> TimeNs | None:
     if job.starts_at is not None and after < job.starts_at:
         after = job.starts_at - 1
     fire = cached_next_fire(schedule, after)
-    if fire is None or job.has_expired(fire):
+    if fire is None or (job.expires_at is not None and job.has_expired(fire - split_span(job))):
         return None
     return fire
 
@@ -138,7 +146,7 @@ def count_fires(job: Job, schedule: Schedule, after: TimeNs, until: TimeNs) -> i
     if job.starts_at is not None:
         after = max(after, job.starts_at - 1)
     if job.expires_at is not None:
-        until = min(until, job.expires_at)
+        until = min(until, job.expires_at + split_span(job))
     return schedule.count(after, until) if until > after else 0
 
 
@@ -148,7 +156,7 @@ def catchup_window(job: Job, schedule: Schedule | None, fire: TimeNs) -> Duratio
         return schedule.grace
     if job.catchup.window is not None:
         return job.catchup.window
-    following = None if schedule is None else cached_next_fire(schedule, fire)
+    following = None if schedule is None else cached_next_fire(schedule, fire + split_span(job))
     if following is None:
         return MAX_DEFAULT_WINDOW_NS
     return min(max((following - fire) // 2, MIN_DEFAULT_WINDOW_NS), MAX_DEFAULT_WINDOW_NS)

@@ -16,6 +16,7 @@ from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.minutes import count_fires_by_interval
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import CombinedSchedule, ShiftedSchedule
+from dkronpy.core.schedule.split import SplitSchedule
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.util.work import IncrementalWork
 
@@ -71,6 +72,8 @@ class FireSeries:
 def schedule_key(schedule: Schedule) -> Hashable:
     """Return a value that only schedules with the same fires share."""
     match schedule:
+        case SplitSchedule(parts):
+            return tuple((schedule_key(part.schedule), *part.env.items()) for part in parts)
         case CombinedSchedule(parts):
             return frozenset(schedule_key(part.schedule) for part in parts)
         case ShiftedSchedule(inner, shift):

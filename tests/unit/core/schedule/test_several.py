@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from dkronpy.core.model.job import Job, ScheduleEntry
 from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule import ScheduleError, describe_fire, env_at, upcoming_fires
+from dkronpy.core.schedule.base import iterate_fires
 from dkronpy.core.values.units import SECOND
 
 NOW = 1_795_219_200 * SECOND
@@ -23,16 +24,18 @@ entries = st.builds(
 def test_fires_of_all_schedules_are_fires_of_the_job(several):
     whole = compile_schedule(Job("a", 0, schedules=tuple(several), timezone="UTC"))
     alone = [compile_schedule(Job("a", 0, schedules=(entry,), timezone="UTC")) for entry in several]
-    fires = upcoming_fires(whole, NOW, 60)
-    wanted = sorted({fire for one in alone for fire in upcoming_fires(one, NOW, 60)})[:60]
-    assert fires == wanted
-    assert whole.count(NOW, fires[-1]) == 60
-    for fire in fires:
-        merged: dict[str, str] = {}
-        for entry, one in zip(several, alone, strict=True):
-            if one.next(fire - 1) == fire:
-                merged |= entry.env
-        assert env_at(whole, fire) == merged
+    start = NOW + SECOND
+    instants = sorted({fire for one in alone for fire in upcoming_fires(one, start, 15)})[:15]
+    fires = [*iterate_fires(whole.next, start, instants[-1] + len(several))]
+    assert sorted({fire - fire % SECOND for fire in fires}) == instants
+    assert whole.count(start, fires[-1]) == len(fires)
+    for instant in instants:
+        wanted = [entry.env for entry, one in zip(several, alone, strict=True) if one.next(instant - 1) == instant]
+        runs = [env_at(whole, fire) for fire in fires if 0 <= fire - instant < SECOND]
+        assert all(any(env.items() <= run.items() for run in runs) for env in wanted)
+        merged = {name: value for env in wanted for name, value in env.items()}
+        if all(env.items() <= merged.items() for env in wanted):
+            assert runs == [merged]
 
 
 def test_spread_is_fixed_for_a_job_and_even():
