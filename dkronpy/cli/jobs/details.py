@@ -182,6 +182,6 @@ def _describe_parameter(parameter: dict[str, Any]) -> str:
     """Return a parameter on one line: its type, limits, default and description."""
     choices = f" of {', '.join(parameter['choices'])}" if parameter["choices"] else ""
     limits = "".join(f", {limit} {parameter[limit]}" for limit in ("pattern", "min", "max") if parameter.get(limit))
-    default = ", required" if parameter["default"] is None else f", default {parameter['default']!r}"
+    default = {None: ", required", "": ", optional"}.get(parameter["default"], f", default {parameter['default']!r}")
     about = f": {parameter['description']}" if parameter["description"] else ""
     return f"{parameter['type']}{choices}{limits}{default}{about}"

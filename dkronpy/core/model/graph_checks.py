@@ -75,6 +75,12 @@ def find_graph_errors(
             if job.is_later_step and (old is None or old.executor_config != job.executor_config):
                 shared = {each for step in chain if step.first_step for entry in step.schedules for each in entry.env}
                 problems += find_unknown_variables(job, before.variables, shared)
+            declared = {each.name for step in chain if step.first_step for each in step.parameters}
+            problems += [
+                (f"parameters.{index}.default", "is missing: write one, or declare the parameter for the whole chain")
+                for index, each in enumerate(job.parameters)
+                if each.default is None and each.name not in declared
+            ]
             yield from (GraphError(name, *problem) for problem in problems)
         tolerated = _find_lacking(before, old) if old else set[str]()
         needed = find_parent_variables(job.executor_config).needed

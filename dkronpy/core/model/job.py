@@ -243,7 +243,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """When the job runs: a cron expression such as `30 2 * * *`, an interval such as `@every 10s`, an RRULE, or
     `@manually`. It is required unless the job has `schedules`, has parents or is external."""
     schedules: Annotated[List[ScheduleEntry], Field(max_length=MAX_SCHEDULES)] = ()
-    """Additional schedules. If several fire at the same instant, the job runs once with all their variables."""
+    """Additional schedules. If several fire at the same instant, the job runs once with all their variables. If they
+    give a variable different values, each of those gets a run of its own."""
     spread: WholeSeconds = 0
     """Delays every fire by a fixed time of up to this duration. The delay is derived from the job's name."""
     calendars: Annotated[List[Name], Field(max_length=MAX_SCHEDULES), AfterValidator(_deduplicate)] = ()
@@ -536,9 +537,10 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
         yield "executor", "a step can't be external: make it a job of its own, and name it in the chain's depends_on"
     if job.same_node and job.retry.on is RetryTarget.ANY:
         yield "retry.on", "can't be any with same_node: remove one of them"
-    runs_untriggered = not job.runs_only_on_request
-    envs = [entry.env for entry in job.schedules]
-    yield from find_parameter_problems(job.parameters, needs_defaults=runs_untriggered, schedule_envs=envs)
+    if job.parameters:  # A later step gets its chain's values: see `graph_checks.py`.
+        needs_defaults = not (job.is_later_step or replace(job, schedules=()).runs_only_on_request)
+        envs = [entry.env for entry in job.schedules]
+        yield from find_parameter_problems(job.parameters, needs_defaults=needs_defaults, schedule_envs=envs)
 
 
 class Edit(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -3,6 +3,7 @@
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence
+from datetime import date
 from decimal import Decimal
 from enum import StrEnum
 from typing import Annotated, Any, Final
@@ -15,9 +16,10 @@ from dkronpy.core.values.fields import CHOICE, MAX_MAP_ENTRIES, EnvName, List, S
 from dkronpy.core.values.go_pattern import PatternError, compile_go_pattern, matches_go_pattern
 from dkronpy.core.values.placeholders import as_placeholder
 from dkronpy.core.values.scalars import INTEGER_PATTERN, as_bool, as_text, describe_type
-from dkronpy.core.values.times import parse_date
+from dkronpy.core.values.times import parse_date, spell_day
 
 MAX_PARAMETER_CHARS: Final = 10_000
+_RELATIVE_DAYS: Final = ("today", "yesterday")
 _WHOLE_TEXT: Final = r"\A(?:{})\z"
 _NUMBER_PATTERN: Final = re.compile(r"[+-]?([0-9]{1,300}(\.[0-9]{0,300})?|\.[0-9]{1,300})([eE][+-]?[0-9]{1,3})?")
 
@@ -31,12 +33,12 @@ class ParameterType(StrEnum):
     BOOLEAN = "boolean"
     """`true` or `false`."""
     DATE = "date"
-    """A day such as `2027-01-31`. Whoever starts a run may also write `today` or `yesterday`."""
+    """A day such as `2027-01-31`, or `today` or `yesterday`. Runs always get the date."""
 
 
 def _validate_declared_value(value: Any, info: ValidationInfo) -> str:
     """Return the text of a default or a choice. If the parameter's type is invalid, only that error is reported."""
-    if "name" not in info.data and "type" not in info.data:
+    if ("name" not in info.data and "type" not in info.data) or (value == "" and info.field_name == "default"):
         return ""
     return _convert(info.data.get("type", ParameterType.STRING), value)
 
@@ -63,7 +65,8 @@ class Parameter(Document, frozen=True, gc=False, omit_defaults=True):
     type: Annotated[ParameterType, CHOICE] = ParameterType.STRING
     """The type against which values are checked when a run is triggered."""
     default: _Value | None = None
-    """The value if the trigger gives none. It is required if the job also runs on a schedule or after parents."""
+    """The value if the run gets none. `""` makes a parameter of any type optional. `today` and `yesterday` count from
+    the run's `SCHEDULE_DATE`. A default is required for runs after parents, and for schedules that set no value."""
     choices: Annotated[List[_Value], Field(max_length=MAX_MAP_ENTRIES)] = ()
     """The allowed values. By default, any value of the type is allowed."""
     pattern: Annotated[Text, AfterValidator(_check_pattern)] = ""
@@ -89,6 +92,8 @@ class Parameter(Document, frozen=True, gc=False, omit_defaults=True):
     def check(self) -> None:
         if (self.min or self.max) and self.value_type in (ParameterType.STRING, ParameterType.BOOLEAN):
             raise ValueError("min and max need the type integer, number or date: write one, or use pattern")
+        if self.is_date and any(day in (self.min, self.max, *self.choices) for day in _RELATIVE_DAYS):
+            raise ValueError("min, max and choices must be fixed days: write dates such as 2027-01-31")
         if self.min and self.max and _is_less(self, self.max, self.min):
             raise ValueError("min is more than max: swap them")
 
@@ -102,15 +107,28 @@ def _is_less(parameter: Parameter, left: str, right: str) -> bool:
 
 def with_defaults(parameters: Sequence[Parameter], env: dict[str, str]) -> dict[str, str]:
     """Return a run's environment, completed with the parameters' defaults."""
-    if not parameters:
-        return env
     return {parameter.name: parameter.default for parameter in parameters if parameter.default is not None} | env
+
+
+def spell_days[Value](
+    parameters: Sequence[Parameter], values: Mapping[str, Value], today: date
+) -> dict[str, Value | str]:
+    """Return the values with dates in place of `today` and `yesterday`."""
+    days = {each.name for each in parameters if each.is_date}
+    return {
+        name: spell_day(value, today) if name in days and isinstance(value, str) else value
+        for name, value in values.items()
+    }
 
 
 def validate_parameter_value(parameter: Parameter, value: object) -> str:
     """Return the text that a run gets for `value`, which is a string or a JSON value of the parameter's type. Raises
     ValueError that says what is allowed."""
+    if value == "" == parameter.default:
+        return ""
     text = _convert(parameter.value_type, value)
+    if parameter.is_date and text in _RELATIVE_DAYS:
+        return text  # The limits are checked before the run starts, when its day is known.
     if parameter.choices and text not in parameter.choices:
         raise ValueError(f"must be one of {', '.join(parameter.choices)}, not {text[:40]!r}")
     if parameter.pattern and not matches_go_pattern(_WHOLE_TEXT.format(parameter.pattern), text):
@@ -154,11 +172,11 @@ def build_trigger_env(
 
 
 def describe_outdated_values(parameters: Sequence[Parameter], env: Mapping[str, str]) -> str:
-    """Return why a run's variables no longer fit the parameters, which were edited while it waited, or else ""."""
+    """Return why a run's variables don't fit the parameters, which may have been edited while it waited, or ""."""
     try:
         build_trigger_env(parameters, {each.name: env[each.name] for each in parameters if each.name in env}, {})
     except SpecError as error:
-        return f"the job's parameters have changed, and now {error}: start a new run"
+        return f"the run's values don't fit the job's parameters now ({error}): start a new run"
     return ""
 
 
@@ -166,7 +184,7 @@ def find_parameter_problems(
     parameters: Sequence[Parameter], *, needs_defaults: bool, schedule_envs: Sequence[Mapping[str, str]]
 ) -> list[tuple[str, str]]:
     """Return (field, message) for duplicate names, invalid or missing defaults, and invalid values in the variables of
-    the job's schedules. A job needs defaults if it also runs without a trigger."""
+    the job's schedules. A job `needs_defaults` if something other than these and triggers starts it."""
     errors: list[tuple[str, str]] = []
     names = [parameter.name for parameter in parameters]
     for index, parameter in enumerate(parameters):
@@ -176,8 +194,8 @@ def find_parameter_problems(
         values = {f"{field}.default": parameter.default}
         for position, env in enumerate(schedule_envs):
             values[f"schedules.{position}.env.{parameter.name}"] = env.get(parameter.name)
-        if parameter.default is None and needs_defaults:
-            message = "is missing: the job also runs without a trigger, and then uses the defaults"
+        if parameter.default is None and (needs_defaults or any(parameter.name not in env for env in schedule_envs)):
+            message = 'is missing, but the job also runs without a trigger: write a value, or "" to make it optional'
             errors.append((f"{field}.default", message))
         for path, value in values.items():
             try:
@@ -229,8 +247,8 @@ def _convert_boolean(value: object) -> str:
 
 
 def _convert_date(value: object) -> str:
-    if value in ("today", "yesterday"):
-        raise ValueError(f"can only be {value} when you start a run: write a date. A job's own day is SCHEDULE_DATE")
+    if isinstance(value, str) and value.lower() in _RELATIVE_DAYS:
+        return value.lower()
     try:
         return parse_date(value if isinstance(value, str) else "").isoformat()
     except ValueError:

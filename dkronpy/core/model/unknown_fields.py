@@ -229,6 +229,8 @@ def _check_keys(
             fix = f"; {name} belongs at the top level: indent it less"
         elif (field_name := _OPPOSITES.get(_normalize(name))) in known:
             fix = f"; {describe_fix(name, str(field_name))}"
+        elif name in ("required", "optional") and "default" in known and "choices" in known:
+            fix = '; remove it: a parameter without a default is required, and default: "" makes it optional'
         else:
             field_name = suggest_field(name, [*sorted(known), *inner])
             meanings = (other for other, synonyms in _SYNONYMS.items() if name in synonyms)

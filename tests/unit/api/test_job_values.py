@@ -179,7 +179,7 @@ def test_limits_of_parameters(limits, accepted, refused):
     "limits",
     [
         *({"pattern": "("}, {"min": "a"}, {"type": "integer", "min": 2, "max": 1}),
-        *({"type": "integer", "max": 1, "default": 2}, {"type": "date", "default": "yesterday"}),
+        *({"type": "integer", "max": 1, "default": 2}, {"type": "date", "default": "last week"}),
     ],
 )
 def test_wrong_limits_are_refused(limits):

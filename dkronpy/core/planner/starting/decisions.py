@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from dkronpy.core.model.chain_index import NeededApproval
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.parameter import with_defaults
 from dkronpy.core.model.runs.execution import (
     USER_TRIGGERS,
     Execution,
@@ -39,7 +38,7 @@ from dkronpy.core.planner.starting.chain_variables import (
 )
 from dkronpy.core.planner.starting.concurrency import find_queue_refusal, find_turn_deadline, find_wait
 from dkronpy.core.planner.starting.gate import GateAnswer, ask_gate, is_outcome_unknown
-from dkronpy.core.planner.starting.local_dates import build_date_env
+from dkronpy.core.planner.starting.local_dates import build_date_env, complete_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from dkronpy.core.planner.starting.slots import count_waiting_runs, waits_for_slot
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
@@ -67,13 +66,15 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
         fire=decision.fire,
         decided=now,
         epoch=scheduler.epoch,
-        env=with_defaults(job.parameters, decision.env),
+        env=decision.env,
         origin=decision.origin,
         ended_by=decision.cancelled_by,
         last=decision.last,
         count=decision.count,
         obstacle=decision.obstacle,
     )
+    if job.parameters:
+        template = replace(template, env=complete_env(scheduler, job, template))
     if template.follows_step and decision.reason is not Reason.CANCELLED and (unmet := _unmet_condition(job, template)):
         _skip(scheduler, batch, template, unmet)
     elif job.shadow and decision.reason is not Reason.CANCELLED:
@@ -310,7 +311,7 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
         work.executor,
         work.executor_config,
         env,
-        with_defaults(job.parameters, execution.env),
+        complete_env(scheduler, job, execution),
         bool(job.processors),
         chain_env=chain_env,
         parents=build_parents_file(execution),

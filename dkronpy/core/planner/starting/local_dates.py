@@ -5,6 +5,7 @@ from datetime import date
 from typing import Protocol
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.parameter import spell_days, with_defaults
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.planner.timing.fires import with_own_zone
@@ -20,10 +21,22 @@ class KnownJobs(Protocol):
     def schedule(self, job: Job) -> Schedule | None: ...
 
 
+def complete_env(scheduler: KnownJobs, job: Job, execution: Execution) -> dict[str, str]:
+    """Return a run's own variables with the defaults of the job's parameters, and with dates for the names of days."""
+    if not job.parameters:
+        return execution.env
+    env = with_defaults(job.parameters, execution.env)
+    if not any(parameter.is_date for parameter in job.parameters):
+        return env
+    return spell_days(
+        job.parameters, env, date.fromisoformat(build_date_env(scheduler, job, execution)["SCHEDULE_DATE"])
+    )
+
+
 def build_date_env(scheduler: KnownJobs, job: Job, execution: Execution) -> dict[str, str]:
     """Return the variables. A dependent job without a `timezone` has the zone of its first parent. All steps of a
     chain work for the same day."""
-    if not needs_variables(job.executor, job.executor_config):
+    if not (job.parameters or needs_variables(job.executor, job.executor_config)):
         return {}
     first, timezone, seen = job, "", set[str]()
     while first.parents and first.name not in seen:  # While edits reverse a chain, the parents may form a loop.

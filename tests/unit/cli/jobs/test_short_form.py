@@ -279,3 +279,10 @@ steps:
     # Neither a step's own option nor one that was never right is dropped.
     assert mentions(apply(chain.replace("executor: sql,", "executor: sql, cwd: /a,")).err, "cwd…unknown")
     assert mentions(apply(chain.replace("nice: 5", "user: bob")).err, "user…unknown")
+
+
+def test_a_chain_that_is_started_by_hand_can_have_a_required_parameter(apply, stored):
+    chain = "name: deploy\nparameters: [{name: VERSION}]\nsteps: [{name: a, command: x}, {name: b, command: y}]"
+    assert stored(chain)["deploy-b"]["parameters"][0]["default"] is None
+    assert mentions(apply(f"{chain}\nschedule: '@daily'").err, "default…is missing")
+    assert mentions(apply(chain.replace("command: y", "command: y, parameters: [{name: B}]")).err, "default…chain")

@@ -85,8 +85,26 @@ def test_rejects_duplicate_names() -> None:
     ],
 )
 def test_scheduled_jobs_need_defaults(fields: dict[str, Any]) -> None:
-    assert "defaults" in errors_of({"name": "A"}, **fields)["parameters.0.default"]
+    assert "optional" in errors_of({"name": "A"}, **fields)["parameters.0.default"]
     assert declared({"name": "A", "default": ""}, **fields)
+
+
+@pytest.mark.parametrize("limits", [{"type": each} for each in ParameterType] + [{"choices": ["a"]}, {"pattern": "a+"}])
+def test_an_empty_default_makes_any_parameter_optional(limits: dict[str, Any]) -> None:
+    parameters = declared({"name": "A", "default": "", **limits}, schedule="@daily")
+    assert with_defaults(parameters, {}) == build_trigger_env(parameters, {"A": ""}, {}) == {"A": ""}
+
+
+def test_a_parameter_needs_no_default_if_each_schedule_sets_it() -> None:
+    schedules = [{"schedule": "@daily", "env": {"A": "1"}}, {"schedule": "@daily", "env": {"A": "2"}}]
+    assert declared({"name": "A"}, schedules=schedules)
+    assert "parameters.0.default" in errors_of({"name": "A"}, schedules=[*schedules, "@hourly"])
+    assert "parameters.0.default" in errors_of({"name": "A"}, schedules=schedules, schedule="@hourly")
+
+
+def test_only_a_value_can_be_a_relative_day() -> None:
+    assert declared({"name": "A", "type": "date", "default": "yesterday", "max": "2030-01-01"}, schedule="@daily")
+    assert "fixed" in errors_of({"name": "A", "type": "date", "max": "today"})["parameters.0"]
 
 
 def test_checks_the_values_of_a_schedule() -> None:

@@ -23,7 +23,7 @@ function Parameter({ form, path, parameter }) {
     form.change(path, to === 'boolean' ? { ...turned, choices: [], default: needed ? null : 'false' } : turned);
   };
   const hasRange = ['integer', 'number', 'date'].includes(type);
-  const given = { path: `${path}.default`, label: 'Default', empty: '' };
+  const given = { path: `${path}.default`, label: 'Default', empty: '', help: `${type === 'date' ? 'A date, today or yesterday. ' : ''}If empty, the parameter is optional.` };
   return html`
     <${Field} form=${form} field=${{ path: `${path}.name`, label: 'Name', kind: 'text', mono: true, empty: '', required: true, placeholder: 'DAY' }} />
     <${Field} form=${form} field=${{ path: `${path}.type`, label: 'Type', kind: 'choice', choices: TYPES, write: turn }} />
@@ -31,7 +31,7 @@ function Parameter({ form, path, parameter }) {
     ${type === 'string' && html`<${Field} form=${form} field=${{ path: `${path}.pattern`, label: 'Pattern', kind: 'text', mono: true, empty: '', help: 'A regular expression for the whole value.' }} />`}
     ${hasRange && html`<${Field} form=${form} field=${{ path: `${path}.min`, label: 'Lowest', kind: 'text', mono: true, empty: null }} />`}
     ${hasRange && html`<${Field} form=${form} field=${{ path: `${path}.max`, label: 'Highest', kind: 'text', mono: true, empty: null }} />`}
-    ${!needed && html`<${Field} form=${form} field=${values ? { ...given, kind: 'choice', choices: Object.fromEntries(values.map((value) => [value, value])) } : { ...given, kind: 'text', mono: true }} />`}
+    ${!needed && html`<${Field} form=${form} field=${values ? { ...given, kind: 'choice', choices: { '': 'none', ...Object.fromEntries(values.map((value) => [value, value])) } } : { ...given, kind: 'text', mono: true }} />`}
     <${Field} form=${form} field=${{
       path: `${path}.default`, id: `${fieldId(path)}-needed`, label: 'Required: has no default', flag: { on: null, off: type === 'boolean' ? 'false' : choices[0] ?? '' }, silent: !needed,
     }} />

@@ -92,12 +92,13 @@ function Parameter({ parameter, value = '', faults, onValue }) {
   const { name, type, default: normal, description } = parameter;
   const choices = parameter.choices.length ? parameter.choices : type === 'boolean' ? ['true', 'false'] : null;
   const needed = normal === null;
+  const usual = needed ? '' : normal === '' ? '(optional)' : `${normal} (default)`;
   const hint = needed ? 'required' : choices ? '' : TYPES[type];
   const label = html`<code>${name}</code>${hint && html` <span class="muted">(${needed && !choices ? `${TYPES[type]}, required` : hint})</span>`}`;
   return html`<${Line} id="run-parameter-${name}" label=${label} help=${description} faults=${faults}>
     ${(shared) => (choices ? html`<select ...${shared} required=${needed} value=${value} onChange=${(event) => onValue(event.target.value)}>
-        <option value="">${needed ? '' : `${normal} (default)`}</option>
+        <option value="">${usual}</option>
         ${choices.map((choice) => html`<option key=${choice} value=${choice}>${String(choice)}</option>`)}</select>`
       : html`<input ...${shared} required=${needed} value=${value} inputmode=${type === 'number' ? 'decimal' : type === 'integer' ? 'numeric' : 'text'}
-          placeholder=${needed ? '' : `${normal} (default)`} onInput=${(event) => onValue(event.target.value)} />`)}<//>`;
+          placeholder=${usual} onInput=${(event) => onValue(event.target.value)} />`)}<//>`;
 }
