@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Any, Final
 
 from dkronpy.console.output import Column
-from dkronpy.core.values.passwords import contains_password, is_secret_name
+from dkronpy.core.values.passwords import hide_password_lines, is_secret_name
 from dkronpy.util.plain_text import sanitize_text, to_single_line
 
 MAX_ANSWER_CHARS: Final = 6000
@@ -15,25 +15,19 @@ MAX_ROWS: Final = 20
 _MAX_LINE_CHARS: Final = 2000
 _MAX_CELL_CHARS: Final = 200
 _HIDDEN: Final = "[hidden: seems to hold a password]"
-_PRIVATE_KEY_PATTERN: Final = re.compile(r"-----BEGIN [A-Z ]{0,30}PRIVATE KEY(?s:.*?)(?:-----END[A-Z -]*|\Z)")
-_KEY_LINE_PATTERN: Final = re.compile(r"[ +-]*(?=.*[A-Z])(?=.*[a-z])[A-Za-z0-9+/]{64}(?:[A-Za-z0-9+/]{6})?")
-"""A line in the middle of a key, as PEM and OpenSSH wrap it. A part of an output may lack the key's first line."""
 _PARAMETER_PATTERN: Final = re.compile(r'(?:^Parameter |"name": ")(\w+)')
 """The name of a job's parameter, in a job's details or a diff."""
 
 
 def hide_passwords(text: str) -> list[str]:
-    """Return the lines of a text, without terminal codes and without those that seem to hold a password. The server
-    masks the secrets that it knows, but a job's author or the job itself may have written others."""
-    return [*map(_hide_line, _PRIVATE_KEY_PATTERN.sub(_HIDDEN, sanitize_text(text)).splitlines())]
+    """Return the lines of a text, without terminal codes and without those that seem to hold a password."""
+    lines = hide_password_lines("\n".join(sanitize_text(text).splitlines()), _HIDDEN).splitlines()
+    return [*map(_hide_default, lines)]
 
 
-def _hide_line(line: str) -> str:
-    has_secret_default = "default" in line and any(map(is_secret_name, _PARAMETER_PATTERN.findall(line)))
-    if not (has_secret_default or contains_password(line) or _KEY_LINE_PATTERN.fullmatch(line)):
-        return line
-    label = re.match(r" *[\w ]{1,60}?  +", line)
-    return (label[0] if label else "") + _HIDDEN
+def _hide_default(line: str) -> str:
+    names = _PARAMETER_PATTERN.findall(line) if "default" in line else ()
+    return next((f"Parameter {name}  {_HIDDEN}" for name in names if is_secret_name(name)), line)
 
 
 def format_rows(rows: Iterable[Any], columns: Sequence[Column]) -> Iterator[str]:

@@ -15,7 +15,7 @@ from dkronpy.console.output import format_cell
 from dkronpy.console.terminal import format_seconds, format_time
 from dkronpy.core.model import job as model
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
-from dkronpy.core.values.passwords import PASSWORD_HINT_PATTERN, contains_password
+from dkronpy.core.values.passwords import hide_password_lines
 from dkronpy.core.values.units import format_approximate_duration
 
 _HIDDEN: Final = "(hidden, because it seems to hold a password)"
@@ -207,12 +207,7 @@ def _describe_command(job: Job) -> str:
 
 def _hide_passwords(text: str) -> str:
     """Replace the lines that seem to hold a password, as when a shell traces its commands. A report has no sign-in."""
-    has_hint = PASSWORD_HINT_PATTERN.search
-    if not has_hint(text.lower()):
-        return text
-    return "\n".join(
-        _HIDDEN if has_hint(line.lower()) and contains_password(line) else line for line in text.split("\n")
-    )
+    return hide_password_lines(text, _HIDDEN)
 
 
 def _describe_trigger(run: Execution) -> str:

@@ -1,7 +1,7 @@
 """Recognises passwords, tokens and keys by their names and formats, so that they can be hidden or warned of."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Final
 
@@ -10,7 +10,7 @@ from dkronpy.core.values.placeholders import without_placeholders
 ADD_MASK_COMMAND: Final = "::add-mask::"
 """A job prints this before a value to have the value masked, as in GitHub Actions."""
 PASSWORD_HINT_PATTERN: Final = re.compile(
-    r"pass|pw|secret|token|key|cred|auth|cookie|sig|@|hooks|_live_|gh._|pat[-_]|xox|dkron_|curl|mysql"
+    r"pass|pw|secret|token|key|cred|auth|cookie|sig|@|hooks|_live_|gh._|pat[-_]|xox|dkron_|curl|mysql|eyj"
 )
 """A fast pre-check: the lower-case name or text of every secret that this module recognises matches it."""
 
@@ -28,9 +28,14 @@ _HARMLESS_VALUE_PATTERN: Final = re.compile(
     re.IGNORECASE | re.DOTALL,
 )
 _PRIVATE_KEY_PATTERN: Final = re.compile(r"PRIVATE KEY(?: BLOCK)?-----\s*[\w\\]")
+_KEY_BLOCK_PATTERN: Final = re.compile(r"-----BEGIN [A-Z ]{0,30}PRIVATE KEY(?s:.*?)(?:-----END[A-Z -]*|\Z)")
+_KEY_LINE_PATTERN: Final = re.compile(
+    r"^[ +-]*+(?=.*[A-Z])(?=.*[a-z])[A-Za-z0-9+/]{64}(?:[A-Za-z0-9+/]{6})?$", re.MULTILINE
+)
+"""A line in the middle of a key, as PEM and OpenSSH wrap it. A part of an output may lack the key's first line."""
 _KNOWN_TOKEN_PATTERN: Final = re.compile(
     r"\b(?:gh[pousr]_|github_pat_|glpat-|xox[abps]-|[sr]k_live_)[\w-]{20}|\bdkron_[\w-]{43}(?![\w-])"
-    r"|hooks\.slack\.com/services/\w+/\w+/\w{20}|[?&](?:sig|X-Amz-Signature)=[\w%]{20}"
+    r"|hooks\.slack\.com/services/\w+/\w+/\w{20}|[?&](?:sig|X-Amz-Signature)=[\w%]{20}|\beyJ[\w-]{10,200}+\.eyJ"
 )
 _LOGIN_PATTERN: Final = re.compile(
     r"://[^\s/:@]{0,200}:([^\s/@]{1,200})@|\w:([^\s/@:]{1,200})@(?:tcp|unix)\("
@@ -39,10 +44,25 @@ _LOGIN_PATTERN: Final = re.compile(
 )
 """The password in a URL, in a DSN of Go, or in the arguments of curl and MySQL's programs."""
 _ASSIGNMENT_PATTERN: Final = re.compile(
-    r"""(?<![\w.-])([\w.-]{1,80}+)(?:=["']?([^\s"'&;,)]{0,200})|"\s{0,9}:\s{0,9}"([^"]{0,200}))"""
-    r"""|(?<![\w-])((?i:authorization|x-[\w-]{1,40}|private-token)): ([^"'\n]{0,200})"""
+    r"""(?<![\w.-])(?P<name>[\w.-]{1,80}+)(?=
+        =(?![=>])\\?["']?(?P<argument>[^\s"'&;,)\\]{0,200})
+        | \\?["']?\]?[ \t]{0,40}+(?::=?|=>?)\s{0,40}+b?\\?(?P<quote>["'])(?P<quoted>(?:(?!\\?(?P=quote)).){0,200})
+        | (?::|[ \t]{1,40}+=)[ \t]{1,40}+(?P<bare>[^"'\n]{1,200})
+        | >(?P<element>[^<\n]{1,200})</
+    )""",
+    re.VERBOSE,
 )
-"""NAME=VALUE, a field in JSON, or a header."""
+"""A name and its value, as in a shell, a URL, JSON, a program's text, a header, YAML, an INI file or XML. The value is
+not consumed, because it may have further names, as in `Env: "A=1 TOKEN=abc"`."""
+_NO_VALUE_PATTERN: Final = re.compile(
+    r"(?!(?i:bearer|basic|token)\b)[^\W\d_]++,? [^\W\d_]"  # a sentence, as in `token: could not be renewed`
+    r"|(?i:ok|(?:un)?set|empty|(?:in)?valid|expired|missing|required|hidden|redacted|str|string)\b(?![-@!])"
+    r"|[A-Za-z_][A-Za-z_.]*+[(\[]|[a-z_]++\.[A-Za-z_.]++(?!\S)"  # code, as in `token = response.text`
+    r"|[\[(|>#]"
+)
+"""What follows a name and a colon without being its value."""
+_HEADER_NAME_PATTERN: Final = re.compile(r"(?i:authorization|cookie)|\w+-[\w-]+")
+_LABEL_PATTERN: Final = re.compile(r" *+[\w .]{1,60}?  +")
 _SWITCH_PATTERN: Final = re.compile(r"true|false|none|null", re.IGNORECASE)
 _KEY_NAME_PATTERN: Final = re.compile(
     r"(?<!public)(?<!publishable)(?<!sort)(?<!cache)(?:^|_)(?:keys?|salt|pepper)(?:_[0-9]+|_base64)?$"
@@ -104,10 +124,37 @@ def contains_password(text: str) -> bool:
     logins = _LOGIN_PATTERN.finditer(text) if "@" in text or "curl " in text or "mysql" in text else ()
     if any(login[login.lastindex or 0][0] not in "$`<{*" for login in logins):
         return True
-    if "=" not in text and '"' not in text and ": " not in text:
+    if "=" not in text and ":" not in text and "</" not in text:
         return False
     # Inside a text, a bare `pwd` is taken for a database password. As a variable's name, it is the working directory.
-    return any(
-        is_password(f"db {name}" if name.lower() == "pwd" else name or header, value or field or line)
-        for name, value, field, header, line in _ASSIGNMENT_PATTERN.findall(text)
-    )
+    pairs = _list_assignments(text) if PASSWORD_HINT_PATTERN.search(text.lower()) else ()
+    return any(is_password(f"db {name}" if name.lower() == "pwd" else name, value) for name, value in pairs)
+
+
+def _list_assignments(text: str) -> Iterator[tuple[str, str]]:
+    for match in _ASSIGNMENT_PATTERN.finditer(text.replace("\\n", "\n")):  # JSON may hold a document.
+        name, bare = match["name"], match["bare"]
+        if bare is None:
+            yield name, match["argument"] or match["quoted"] or match["element"] or ""
+        elif _HEADER_NAME_PATTERN.fullmatch(name) or not _NO_VALUE_PATTERN.match(bare):
+            scheme, _, rest = bare.partition(" ")
+            value = rest if scheme.lower() in ("bearer", "basic", "token") else bare
+            yield name, value.lstrip().partition(" ")[0].rstrip(",;)]}\\")
+
+
+def hide_password_lines(text: str, notice: str) -> str:
+    """Replace private keys and the lines that seem to hold a password, for a reader who must see none. Known secrets
+    are masked already, but a job's author or the job itself may have written others."""
+    text = _KEY_LINE_PATTERN.sub(notice, _KEY_BLOCK_PATTERN.sub(notice, text))
+    has_hint = PASSWORD_HINT_PATTERN.search
+    if not has_hint(text.lower()):
+        return text
+    lines = text.split("\n")
+    return "\n".join(_hide_line(line, notice) if has_hint(line.lower()) else line for line in lines)
+
+
+def _hide_line(line: str, notice: str) -> str:
+    """A row of a table keeps its label, which may be the name of the value."""
+    label = match[0] if (match := _LABEL_PATTERN.match(line)) else ""
+    is_hidden = contains_password(line) or is_password(label, line.removeprefix(label))
+    return ("" if contains_password(label) else label) + notice if is_hidden else line
