@@ -290,7 +290,7 @@ class SpoolOutput:
         self.on_mask_added = None
         if self.mask is not None:
             if self._added_masks is not None:
-                self._added_masks.end_line(self.mask)
+                self._write(self._added_masks.close(self.mask))
             self._write(self.mask.feed(b"", last=True))
         self._close_segment()
         if self.copy is not None:
