@@ -20,6 +20,7 @@ from dkronpy.core.options.options import ExecutorConfigError, validate_http_url
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.options.webhooks import parse_signing_keys
 from dkronpy.core.values.filling import escape_for_json, escape_url_part, fill_secrets, is_form
+from dkronpy.core.values.masked_data import mark_masks
 from dkronpy.core.values.placeholders import (
     find_secret_names,
     uses_variables,
@@ -83,16 +84,17 @@ class SecretMask:
         return self._narrow_to(text).feed(text.encode(errors="replace"), last=True).decode(errors="replace")
 
     def mask_json(self, data: str) -> str:
-        """Return compact JSON without the secrets, which may also be numbers or have escaped characters."""
+        """Return compact JSON without the secrets, which may also be numbers or have escaped characters. The masks
+        are marked, so that no job takes them for data."""
         narrowed = self._narrow_to("".join(map(_decode_scalar, _JSON_SCALAR_PATTERN.findall(data))))
 
         def mask_scalar(match: re.Match[str]) -> str:
             text = _decode_scalar(match[0])
             masked = narrowed.mask_text(text)
-            return match[0] if masked == text else msgspec.json.encode(masked).decode()
+            return match[0] if masked == text else mark_masks(msgspec.json.encode(masked).decode())
 
         result = _JSON_SCALAR_PATTERN.sub(mask_scalar, data)
-        return result if self.mask_text(result) == result else '"***"'  # a secret may be JSON itself
+        return result if self.mask_text(result) == result else mark_masks('"***"')  # a secret may be JSON itself
 
     def _narrow_to(self, text: str) -> SecretMask:
         """Return a new mask that only searches for what this text contains."""

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from dkronpy.core.values.masked_data import mark_masks
 from dkronpy.runner.secret_values import SecretMask, encrypt_secrets, restore_mask
 
 KEY = "-----BEGIN KEY-----\nMIIEowIBAAKCAQEA\n  fa17\n}\n-----END KEY-----\n"
@@ -78,7 +79,7 @@ def test_base64_is_masked_as_part_of_other_text(user: str, encode) -> None:
     ],
 )
 def test_masked_json_is_still_json(data: str, shown: str) -> None:
-    assert SecretMask(["12345", 'a "b\\c']).mask_json(data) == shown
+    assert SecretMask(["12345", 'a "b\\c']).mask_json(data) == mark_masks(shown)
 
 
 def test_a_secret_that_is_json_itself_is_masked() -> None:
@@ -88,7 +89,7 @@ def test_a_secret_that_is_json_itself_is_masked() -> None:
         '{"user": "bot", "password": "hunter2-hunter2"}',
         '{\n  "user": "bot",\n  "password": "hunter2-hunter2"\n}\n',
     ):
-        assert SecretMask([secret]).mask_json(f'{{"login":{compact}}}') == '"***"'
+        assert SecretMask([secret]).mask_json(f'{{"login":{compact}}}') == mark_masks('"***"')
 
 
 def test_a_long_repetitive_secret_is_masked_as_a_whole() -> None:

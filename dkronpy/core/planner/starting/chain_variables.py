@@ -15,7 +15,9 @@ from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, FAILED_STEP_V
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.planner.chains.sharing import is_readable, lacks_files, without_private_data
+from dkronpy.core.planner.starting.masked_values import describe_masked_data
 from dkronpy.core.values.differences import json_size
+from dkronpy.core.values.masked_data import has_mask, without_masked_values
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 from dkronpy.util.plain_text import join_names
 
@@ -23,6 +25,8 @@ MAX_VARIABLES_BYTES: Final = 64_000
 MAX_ECS_VARIABLES_BYTES: Final = 2000
 """ECS refuses a task whose command and variables exceed 8 kB together."""
 _OVERHEAD_BYTES: Final = 24
+_MASKED: Final = "\0"
+"""Stands for a value with a mask. No variable can hold it, so its name is left out."""
 _FAILED_STATUSES: Final = (ParentStatus.FAILED, ParentStatus.PARTIALLY_FAILED)
 
 
@@ -74,6 +78,8 @@ def describe_missing_data(execution: Execution, job: Job, cluster_env: Container
     if not job.is_handler and (lost := [run.job for run in readable if run.incomplete]):
         fix = "return less, as valid KEY=VALUE lines, JSON or files, and rerun that step"
         return f"the return data, files or parameters of {join_names(lost)} were lost: {fix}"
+    if not job.is_handler and (masked := describe_masked_data(without_private_data(execution, job), job)):
+        return masked
     if not (needed := {*find_parent_variables(job.executor_config).needed}):
         return ""
     needed -= {*execution.env, *(parameter.name for parameter in job.parameters)}
@@ -106,11 +112,12 @@ def _list_values(parent: ParentRun) -> Iterator[tuple[str, str]]:
 
 def _list_data(by_node: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     for data in set(by_node.values()):
-        yield "DATA", data
+        yield "DATA", _MASKED if has_mask(data) else data
         try:
             for key, raw in msgspec.json.decode(data, type=dict[str, msgspec.Raw]).items():
                 text = bytes(raw).decode()
-                yield f"DATA_{key}", msgspec.json.decode(raw, type=str) if text.startswith('"') else text
+                value = msgspec.json.decode(raw, type=str) if text.startswith('"') else text
+                yield f"DATA_{key}", _MASKED if has_mask(text) else value
         except msgspec.DecodeError, RecursionError:
             continue  # Only an object has keys.
 
@@ -123,7 +130,8 @@ def build_parents_file(execution: Execution) -> bytes:
 
 
 def _describe(parent: ParentRun) -> dict[str, object]:
-    results = set(parent.return_data.values())
+    by_node = {node: without_masked_values(data) for node, data in parent.return_data.items()}
+    results = set(by_node.values())
     return {
         "run": str(parent.run_id),
         "status": parent.status or None,
@@ -131,6 +139,6 @@ def _describe(parent: ParentRun) -> dict[str, object]:
         "scheduled_time": format_rfc3339(parent.scheduled_time) if parent.status else None,
         "parameters": parent.parameters,
         "return_data": msgspec.Raw(results.pop()) if len(results) == 1 else None,
-        "return_data_by_node": {node: msgspec.Raw(data) for node, data in parent.return_data.items()},
-        "incomplete": parent.incomplete or not parent.status,
+        "return_data_by_node": {node: msgspec.Raw(data) for node, data in by_node.items()},
+        "incomplete": parent.incomplete or not parent.status or by_node != parent.return_data,
     }
