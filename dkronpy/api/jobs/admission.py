@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from dkronpy.api.base.known_names import ANY_NAMES, KnownNames, MatchingNames
 from dkronpy.api.base.schemas import JOB_FIELDS
 from dkronpy.api.jobs.apply_chains import ChainReplacement
+from dkronpy.api.jobs.apply_notes import describe_additions, describe_default_nodes
 from dkronpy.api.jobs.apply_plan import JobPlan, RequestedRenames, choose_action
 from dkronpy.api.jobs.default_nodes import with_default_nodes
 from dkronpy.api.jobs.dialects import Dialect
@@ -168,7 +169,9 @@ class _Admitting:
         dialect = door.dialect.of_document(given)
         try:
             first_step = self._find_first_step(given)
-            job, notes = read_job(given, dialect, door.known, door.now, old, first_step, self._find_missing_parents)
+            job, as_written, notes = read_job(
+                given, dialect, door.known, door.now, old, first_step, self._find_missing_parents
+            )
         except SpecError as error:
             fields = dict(errors)
             raise SpecError([*errors, *(each for each in error.errors if each[0] not in fields)]) from None
@@ -179,8 +182,8 @@ class _Admitting:
             fields = dict(unknown)
             plan.warnings += [each for each in unknown if each[0] not in job.intended]
             plan.warnings += [each for each in notes if each[0] not in fields][:MAX_REPORTED_FIELDS]
-        if job.approval is not None and isinstance(given, dict) and "approval" not in given:
-            plan.notes.append("it keeps its approval, which the file leaves out. To remove it, write approval: null")
+        if door.request is not None:
+            plan.notes += describe_additions(job, as_written, object_or_empty(given), old)
         return plan
 
     def _find_stored(self, name: str) -> Versioned[Job] | None:
@@ -229,8 +232,9 @@ class _Admitting:
         for name in chain.from_iterable(self.result.batches):  # Parents come first.
             plan = plans[name]
             try:
-                if plan.dialect.chooses_nodes:
+                if plan.dialect.chooses_nodes and not plan.job.tags:
                     plan.job = jobs[name] = with_default_nodes(plan.job, plan.old, jobs)
+                    plan.notes += describe_default_nodes(plan.job, plan.old)
             except SpecError as error:
                 self._reject(plan, error.errors)
             yield

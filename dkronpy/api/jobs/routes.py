@@ -169,7 +169,8 @@ class JobRoutes(ContextResource, tag="jobs"):
     async def patch_job(self, request: Request, name: JobName, body: _JobFields, take: TakeFlag) -> _StoredJob:
         """Merge the body into the job (RFC 7396). null resets a field to its default.
 
-        An object for `executor_config.env` changes single variables, and null removes a variable."""
+        An object also changes single entries of `env`, `headers`, a JSON `body` and other options that the job shows as
+        text, and null removes an entry. A text or a list replaces such an option."""
         return await self._patch(request, name, *_decode_job(body or b"{}"), take=take)
 
     async def _patch(self, request: Request, name: str, data: JsonObject, notes: Notes, take: bool) -> _StoredJob:
@@ -181,7 +182,7 @@ class JobRoutes(ContextResource, tag="jobs"):
             if data == {"disabled": True}:  # This must also work if the job's channel or secret is missing.
                 warnings[:] = find_warnings(old)
                 return require_writable(request, old, msgspec.structs.replace(old, disabled=True))
-            plan = self._admit(request, apply_job_patch(old, data))
+            plan = self._admit(request, apply_job_patch(old.to_document(), data))
             warnings[:] = plan.warnings
             return plan.job
 

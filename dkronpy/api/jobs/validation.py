@@ -2,7 +2,7 @@
 names that it refers to, and the current time."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
@@ -56,9 +56,17 @@ _RESTORED_BUDGET_SCALE: Final = 10
 """Releases up to 0.3.0 had no budget for rules, so a backup may have more of them than a new job."""
 
 
+class ReadJob(NamedTuple):
+    job: Job
+    as_written: Job
+    """The job before it got the options that it keeps or that are new defaults, and the meaning of its texts."""
+    amendments: Notes
+    """What was amended or will be ignored for Dkron's sake."""
+
+
 def validate_job(data: object, dialect: Dialect, known: KnownNames, *, now: TimeNs, old: Job | None = None) -> Job:
     """Like `read_job`, for jobs that are only looked at. Those that are to be written go through `admit`."""
-    return read_job(data, dialect, known, now, old)[0]
+    return read_job(data, dialect, known, now, old).job
 
 
 def read_job(
@@ -69,9 +77,9 @@ def read_job(
     old: Job | None = None,
     first_step: Job | None = None,
     check: Callable[[Job], executors.Problems] = lambda _: [],
-) -> tuple[Job, Notes]:
-    """Return the job that a decoded JSON object describes, in the short or the long form, and what was amended or will
-    be ignored for Dkron's sake. Raises SpecError with every problem, including those that `check` finds.
+) -> ReadJob:
+    """Return the job that a decoded JSON object describes, in the short or the long form. Raises SpecError with every
+    problem, including those that `check` finds.
 
     `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
     and it supplies what `kept_fields.py` says, as does the `first_step` of the job's chain."""
@@ -80,19 +88,19 @@ def read_job(
         lost = (each for each in find_variable_errors(data, known.variables or ()) if each not in own_errors)
         if errors := [*find_unknown_names(data, None, known), *lost, *check(data)]:
             raise SpecError(errors)
-        return data, []
+        return ReadJob(data, data, [])
     if not isinstance(data, dict):
-        return parse_job(data), []  # This raises the error.
+        return ReadJob(job := parse_job(data), job, [])  # This raises the error.
     document, notes = translate(data, dialect)
     document = with_kept_fields(document, old, first_step)
     if dialect is not Dialect.BACKUP:
         try:
-            return _check(document, dialect, known, now, old, check, amended=False), notes
+            return ReadJob(*_check(document, dialect, known, now, old, check, amended=False), notes)
         except SpecError:  # A request is only amended if it is invalid, so that a stored job can be saved as it is.
             if not dialect.amends:
                 raise
-    job = _check(amend(document, dialect, notes), dialect, known, now, old, check, amended=True)
-    return job, [*notes, *check_processors(job.processors)]
+    job, as_written = _check(amend(document, dialect, notes), dialect, known, now, old, check, amended=True)
+    return ReadJob(job, as_written, [*notes, *check_processors(job.processors)])
 
 
 def _check(
@@ -104,7 +112,7 @@ def _check(
     check: Callable[[Job], executors.Problems],
     *,
     amended: bool,
-) -> Job:
+) -> tuple[Job, Job]:
     unchecked = find_marker_fields(data)
     if unchecked and dialect is not Dialect.OFFLINE:
         raise SpecError([(field, NOTHING_HIDDEN_MESSAGE) for field in unchecked])
@@ -140,12 +148,13 @@ def _check(
         is_left_out = option not in job.executor_config and object_or_empty(data.get("executor_config")).get(option)
         return not (is_left_out or field in unchecked)
 
-    job = complete(parse_job(data, lambda job: (e for e in find_errors(complete(job)) if is_reported(job, e[0]))))
+    as_written = parse_job(data, lambda job: (e for e in find_errors(complete(job)) if is_reported(job, e[0])))
+    job = complete(as_written)
     if len(msgspec.json.encode(job)) > MAX_JOB_BYTES:
         raise SpecError([("", f"the job is too large: at most {MAX_JOB_BYTES} bytes are allowed")])
     if old is not None and old.every_node is None and job.every_node == old.runs_on_every_node and not old.tags:
         job = msgspec.structs.replace(job, every_node=None)  # The API shows None as true or false, which is no edit.
-    return job
+    return job, as_written
 
 
 def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:

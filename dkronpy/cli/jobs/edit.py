@@ -52,7 +52,7 @@ def add_commands_to(group: CommandParser) -> None:
     work.add_argument("--script", metavar="FILE", help="run this script from now on; - reads standard input")
     edit.add_argument("--schedule", metavar="SCHEDULE", help="replace all schedules and parents of the job")
     add_pairs(edit, "--tag", "replace all tags of the job")
-    add_pairs(edit, "--set", "any other field, such as timezone or executor_config.timeout", "FIELD=VALUE")
+    add_pairs(edit, "--set", "any other field, such as timezone, timeout or headers.Accept", "FIELD=VALUE")
 
     rename = group.add_command(
         "rename", or_chain(rename_job, _refuse_chain), "rename a job, with its history, dependents and silences"
@@ -94,7 +94,7 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
     with EditedFile(context, name, to_yaml(get_editable_fields(job))) as draft:
         while draft.edit(remarks):
             try:
-                removed = {field: None for field in ("approval", "chain") if job.get(field)}  # Else they are kept.
+                removed = dict.fromkeys(filter(job.get, ("approval", "rollout", "chain")))  # Else they are kept.
                 change = _write_job(context, removed | _parse_job(name, draft.text), etag)
             except InvalidJobError as error:
                 remarks = ("The job was not changed:", *(f"  {line}" for line in str(error).splitlines()))
@@ -119,8 +119,8 @@ def _edit_by_options(context: CommandContext, job: Job, etag: str, arguments: Na
         raise UsageError("--command reads no file: --script FILE sends a script")
     refuse_unread_files(set=arguments.set)
     refuse_repeats(set=arguments.set)
-    changed = _apply_options(job, arguments)
     try:
+        changed = _apply_options(job, arguments)
         _require_name(changed, job["name"])
         change = _write_job(context, changed, etag)
     except InvalidJobError as error:
@@ -131,7 +131,7 @@ def _edit_by_options(context: CommandContext, job: Job, etag: str, arguments: Na
 
 
 def _apply_options(job: Job, arguments: Namespace) -> dict[str, Any]:
-    """Return the job's definition with the changes that the options ask for. Raises UsageError."""
+    """Return the job's definition with the changes that the options ask for. Raises UsageError or InvalidJobError."""
     config = {**(job["executor_config"] or {})}
     if arguments.script is not None:
         if job["executor"] not in ("shell", ""):
@@ -147,16 +147,29 @@ def _apply_options(job: Job, arguments: Namespace) -> dict[str, Any]:
         fields |= {"schedule": arguments.schedule, "schedules": [], "parent_job": "", "depends_on": None}
     if arguments.tag:
         fields["tags"] = dict(arguments.tag)
-    for path, value in arguments.set:
+    return _set_fields(fields, arguments.set) if arguments.set else fields
+
+
+def _set_fields(job: dict[str, Any], settings: Sequence[tuple[str, str]]) -> dict[str, Any]:
+    """The settings are a merge patch, so the other entries of a map stay. Raises InvalidJobError."""
+    from dkronpy.api.jobs.merge_patch import apply_job_patch
+    from dkronpy.cli.jobs.apply.check import load_plugins, needs_plugins
+    from dkronpy.core.values.fields import SpecError
+
+    if needs_plugins(job):
+        load_plugins()  # They say which of their options are maps.
+    patch: dict[str, Any] = {}
+    for path, value in settings:
         *outer_keys, field = path.split(".")
-        target: Any = fields
+        target: Any = patch
         for key in outer_keys:
-            target[key] = target.get(key) or {}
-            target = target[key]
-            if not isinstance(target, dict):
-                raise UsageError(f"--set {path}: {key} can only be set as a whole, or changed in the editor")
-        target[field] = None if path == "approval" and value in ("", "null") else value
-    return fields
+            if not isinstance(target := target.setdefault(key, {}), dict) or isinstance(job.get(outer_keys[0]), list):
+                raise InvalidJobError([(path, f"{key} can only be set as a whole, or changed in the editor")])
+        target[field] = None if value == "null" or (path, value) == ("approval", "") else value
+    try:
+        return apply_job_patch(job, patch)
+    except SpecError as error:
+        raise InvalidJobError(error.errors) from None
 
 
 def _print_change(context: CommandContext, job: Job, change: Applied) -> None:

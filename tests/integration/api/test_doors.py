@@ -1,11 +1,17 @@
 """What the same job becomes at each door through which jobs come in."""
 
+import asyncio
 import json
+from contextlib import suppress
 from datetime import date, timedelta
 
 import pytest
 
-from tests.integration.api.conftest import create
+from dkronpy.client import Client, Refused
+from dkronpy.core.model.job import tried_definition
+from dkronpy.features.migration.importer.imported_job import ImportedJob
+from dkronpy.features.migration.importer.plan import execute_import, plan_import
+from tests.integration.api.conftest import NOW, create
 
 ROUTES = {
     "apply": ("POST", "/v1/apply", {}),
@@ -15,7 +21,9 @@ ROUTES = {
     "post": ("POST", "/v1/jobs", {}),
     "restore": ("POST", "/v1/restore", {}),
 }
-OWN = ("apply", "create", "put", "patch")
+OWN = ("apply", "create", "put", "patch", "try")
+DKRON = ("post", "restore", "import", "undelete")
+"""What is undeleted has come from a backup."""
 DAILY = {"name": "a", "schedule": "@daily"}
 REFUSED = None
 
@@ -25,11 +33,14 @@ def shell(**options):
 
 
 def everywhere(result):
-    return dict.fromkeys(ROUTES, result)
+    return split(result, result)
 
 
-def split(own, dkron, **special):
-    return dict.fromkeys(OWN, own) | {"post": dkron, "restore": dkron} | special
+def split(own, dkron):
+    return dict.fromkeys(OWN, own) | dict.fromkeys(DKRON, dkron)
+
+
+ONLY_BACKUPS = split(REFUSED, REFUSED) | {"restore": {}, "import": {}}
 
 
 TABLE = {
@@ -58,7 +69,7 @@ TABLE = {
         {"executor": "http", "executor_config": {"method": "GET", "url": "http://a/$RUN_ID"}},
         split(REFUSED, {}),
     ),
-    "unknown variable": ({"url": "http://a/{{var: NONE}}"}, split(REFUSED, REFUSED, restore={})),
+    "unknown variable": ({"url": "http://a/{{var: NONE}}"}, ONLY_BACKUPS),
     "no executor": ({}, split(REFUSED, {"executor": ""})),
     "no command": ({"executor": "shell"}, split(REFUSED, {"executor": "shell"})),
     "no node": ({**shell(command="a"), "tags": {"a": "b:0"}}, split(REFUSED, {"tags": {"a": "b:0"}})),
@@ -66,12 +77,22 @@ TABLE = {
     "redirection without a shell": (shell(command="ls > a"), split(REFUSED, shell(command="ls"))),
     "null for an option": (
         shell(command="a", cwd=None),
-        everywhere(shell(command="a")) | {"apply": REFUSED, "create": REFUSED},
+        everywhere(shell(command="a")) | {"apply": REFUSED, "create": REFUSED, "try": REFUSED},
+    ),
+    "unknown parent": ({**shell(command="a"), "depends_on": "none"}, everywhere(REFUSED)),
+    "parent's nodes": (
+        {"command": "a", "depends_on": "parent"},
+        everywhere({"tags": {"node": "node1"}}),
+    ),
+    "step without a chain": ({**shell(command="a"), "chain": "none", "depends_on": "parent"}, everywhere(REFUSED)),
+    "value that never arrives": (
+        {**shell(command="echo $PARENT_PARAM_A", shell="true"), "depends_on": "parent"},
+        ONLY_BACKUPS | {"undelete": {}},
     ),
     "unknown calendar": ({"command": "a", "calendars": ["none"]}, everywhere(REFUSED)),
-    "unknown role": ({**shell(command="a"), "approval": "none"}, split(REFUSED, REFUSED, restore={})),
-    "unknown group": ({**shell(command="a"), "concurrency_groups": ["none"]}, split(REFUSED, REFUSED, restore={})),
-    "unknown secret": ({"command": "a", "env": {"A": {"secret": "none"}}}, split(REFUSED, REFUSED, restore={})),
+    "unknown role": ({**shell(command="a"), "approval": "none"}, ONLY_BACKUPS),
+    "unknown group": ({**shell(command="a"), "concurrency_groups": ["none"]}, ONLY_BACKUPS),
+    "unknown secret": ({"command": "a", "env": {"A": {"secret": "none"}}}, ONLY_BACKUPS),
 }
 
 
@@ -86,12 +107,44 @@ async def send(api, door, job):
     return await stored.json() if stored.ok else None
 
 
+def import_job(url, job):
+    with Client(url) as client:
+        stored = {each["name"]: each for each in client.jobs()}
+        plans = plan_import(client, [ImportedJob("a", job, "Dkron")], stored, replace=False, now=NOW)
+        with suppress(Refused):
+            execute_import(client, plans, lambda _done, _total: None)
+
+
+async def enter(node, api, door, job):
+    """Like `send`, for all doors."""
+    if door in ROUTES:
+        return await send(api, door, job)
+    if door == "try":
+        response = await api.post("/v1/trials", json=job)
+        assert response.status in (201, 400)
+        name = (await response.json()).get("job_name")
+        return name and tried_definition(node.mirror.states[name].value).to_document()
+    if door == "import":
+        await asyncio.to_thread(import_job, str(api.make_url("")), job)
+    elif await send(api, "restore", job):
+        await api.delete("/v1/jobs/a")
+        assert (await api.post("/v1/deleted-jobs/a/undelete")).status in (200, 409)
+    stored = await api.get("/v1/jobs/a")
+    return await stored.json() if stored.ok else None
+
+
+@pytest.fixture(autouse=True)
+async def _parent(api, monkeypatch):
+    monkeypatch.setattr("dkronpy.api.jobs.trash.WAIT_SECONDS", 0)  # No leader brings back the runs.
+    await create(api, "parent", tags={"node": "node1"})
+
+
 @pytest.mark.parametrize("case", TABLE)
-async def test_table_of_doors(api, case):
+async def test_table_of_doors(node, api, case):
     fields, expected = TABLE[case]
     found = {}
     for door, wanted in expected.items():
-        stored = await send(api, door, DAILY | fields)
+        stored = await enter(node, api, door, DAILY | fields)
         found[door] = stored and {field: stored[field] for field in wanted or ()}
         await api.delete("/v1/jobs/a")
     assert found == expected
@@ -122,6 +175,12 @@ async def test_a_patch_takes_the_short_form(api):
     patched = await send(api, "patch", {"name": "a", "command": "date | wc", "cwd": None, "env": {"B": 2}})
     assert patched["executor_config"] == {"command": "date | wc", "shell": "true", "env": '{"A":"1","B":"2"}'}
     assert patched["schedule"] == "@every 10s"
+
+
+async def test_a_patch_of_one_header_leaves_the_others(api):
+    await send(api, "put", {"name": "a", "url": "http://a/", "headers": {"Authorization": "a", "X-Debug": 1}})
+    patched = await send(api, "patch", {"name": "a", "headers": {"x-debug": None}})
+    assert patched["executor_config"]["headers"] == '["Authorization: a"]'
 
 
 async def test_a_date_may_be_yesterday_in_the_jobs_zone(api):

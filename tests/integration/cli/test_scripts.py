@@ -80,9 +80,12 @@ def test_job_update_changes_only_what_its_options_name(agent: Agent) -> None:
 
     assert [dkron.json(*update)[0]["action"] for _ in range(2)] == ["changed", "unchanged"]
     assert "schedule" in dkron("job", "update", "u", "--schedule", "", code=2)
-    assert "executor_config.env" in dkron("job", "update", "u", "--set", "executor_config.env.B=2", code=2)
+    assert "schedules" in dkron("job", "update", "u", "--set", "schedules.0=@daily", code=2)
 
     stored = agent.get("/v1/jobs/u")
     assert [stored[key] for key in ("schedule", "parent_job", "tags", "owner")] == ["@yearly", "", {"c": "d"}, "ann"]
     assert stored["executor_config"] == {"command": "a && b", "shell": "true", "env": "A=1"}
     assert stored["retry"]["on"] == "any"
+
+    dkron("job", "update", "u", "--set", "executor_config.env.B=2")
+    assert agent.get("/v1/jobs/u")["executor_config"]["env"] == '{"A":"1","B":"2"}'

@@ -52,7 +52,7 @@ def test_merge_examples_of_the_rfc(target: Any, patch: Any, result: Any) -> None
 def test_merging_the_same_values_changes_nothing(fields: dict[str, str]) -> None:
     job = valid_job({**JOB, **fields, "schedule": "@manually", "every_node": False})
     for patch in (job.to_document(), {}):
-        assert valid_job(apply_job_patch(job, patch)) == job
+        assert valid_job(apply_job_patch(job.to_document(), patch)) == job
 
 
 @pytest.mark.parametrize(
@@ -85,9 +85,9 @@ def test_processors_are_checked_when_they_are_written() -> None:
     with pytest.raises(SpecError, match=r"processors\.kafka: is unknown"):
         valid_job(unknown)
     stored = valid_job(unknown, Dialect.BACKUP)
-    assert valid_job(apply_job_patch(stored, {"owner": "me"}), old=stored).owner == "me"
+    assert valid_job(apply_job_patch(stored.to_document(), {"owner": "me"}), old=stored).owner == "me"
     with pytest.raises(SpecError, match=r"processors\.kafka: is unknown"):
-        valid_job(apply_job_patch(stored, {"processors": {"kafka": {"topic": "b"}}}), old=stored)
+        valid_job(apply_job_patch(stored.to_document(), {"processors": {"kafka": {"topic": "b"}}}), old=stored)
 
 
 def test_times_without_an_offset_are_in_the_zone_of_the_job() -> None:

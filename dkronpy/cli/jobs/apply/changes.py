@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from dkronpy.cli.jobs.details import describe_placement
@@ -13,11 +13,13 @@ from dkronpy.util.plain_text import join_names
 
 _DIFF_STYLES: Final = {"-": "red", "+": "green", " ": "dim", "@": "cyan"}
 _MAX_PRINTED_WARNINGS: Final = 20
-_MAX_NAMES_PER_PLACEMENT: Final = 50
+_MAX_NAMES_PER_LINE: Final = 50
 
 
-def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *, detailed: bool) -> None:
-    """Print what happened to each object, or what would happen."""
+def print_changes(
+    context: CommandContext, rows: Sequence[Mapping[str, Any]], *, detailed: bool, with_new_jobs: bool = True
+) -> None:
+    """Print what happened to each object, or what would happen. Without `with_new_jobs`, these get no details."""
     output = context.output
     if output.format.is_structured:
         output.print_data(rows)
@@ -34,29 +36,35 @@ def print_changes(context: CommandContext, rows: Sequence[Mapping[str, Any]], *,
             if where := describe_placement(row.get("placement")):
                 line = f"{line:40}  {where}"
             output.print_line(sanitize(line), state_style(row["action"]))
-            if detailed:
+            if detailed and (with_new_jobs or (row["kind"], row["action"]) != ("job", "created")):
                 for text, style in format_diff(row):
                     output.print_line(text, style)
+    for labels, note in _group((row, note) for row in rows for note in row.get("notes", ())):
+        context.warn(f"{labels}: {note}")
     for row in rows:
-        for note in row.get("notes", ()):
-            context.warn(f"{_format_label(row)}: {note}")
         if "problem" in row:
             context.warn(f"{_format_label(row)}: {row['problem']}")
-    warnings = [(_format_label(row), warning) for row in rows for warning in row.get("warnings", ())]
-    for label, warning in warnings[:_MAX_PRINTED_WARNINGS]:
-        context.warn(f"warning: {label}: {warning['field']}: {warning['message']}")
+    warnings = _group((row, f"{each['field']}: {each['message']}") for row in rows for each in row.get("warnings", ()))
+    for labels, warning in warnings[:_MAX_PRINTED_WARNINGS]:
+        context.warn(f"warning: {labels}: {warning}")
     if len(warnings) > _MAX_PRINTED_WARNINGS:
         context.note(f"dkron: {len(warnings) - _MAX_PRINTED_WARNINGS} more warnings: --format json shows all")
 
 
+def _group(texts: Iterable[tuple[Mapping[str, Any], str]]) -> list[tuple[str, str]]:
+    """Return each text once, after the names of the rows that have it."""
+    labels: dict[str, list[str]] = {}
+    for row, text in texts:
+        labels.setdefault(text, []).append(_format_label(row))
+    return [(join_names(names, _MAX_NAMES_PER_LINE), text) for text, names in labels.items()]
+
+
 def _note_placements(context: CommandContext, rows: Sequence[Mapping[str, Any]]) -> None:
     """Say on standard error where the jobs run, unless that is the only node. A further column would break scripts."""
-    names: dict[str, list[str]] = {}
-    for row in sorted(rows, key=lambda row: row["action"] == "unchanged"):
-        if (placement := row.get("placement")) and (placement["nodes"], placement["total"]) != (1, 1):
-            names.setdefault(describe_placement(placement), []).append(row["name"])
-    for where, jobs in names.items():
-        context.warn(f"{join_names(jobs, _MAX_NAMES_PER_PLACEMENT)}: {where}")
+    placed = (row for row in sorted(rows, key=lambda row: row["action"] == "unchanged") if row.get("placement"))
+    shown = (row for row in placed if (row["placement"]["nodes"], row["placement"]["total"]) != (1, 1))
+    for labels, where in _group((row, describe_placement(row["placement"])) for row in shown):
+        context.warn(f"{labels}: {where}")
 
 
 def _format_label(row: Mapping[str, Any]) -> str:

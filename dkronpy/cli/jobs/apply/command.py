@@ -177,7 +177,7 @@ def _print_dry_run(
     response = _fetch_run_changes(context, jobs, plans, rows)
     runs = {job["name"]: {"runs": job} for job in response["jobs"]} if response else {}
     rows = [*(plan.to_row() for plan in plans), *(row | runs.get(row["name"], {}) for row in rows)]
-    print_changes(context, rows, detailed=True)
+    print_changes(context, rows, detailed=True, with_new_jobs=False)
     if response and context.output.format is OutputFormat.PRETTY:
         context.output.print_line()
         print_report(context, response)

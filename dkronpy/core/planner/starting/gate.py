@@ -18,13 +18,17 @@ from dkronpy.core.model.runs.execution import (
     ReasonDetails,
     Trigger,
 )
+from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.planner.missing_nodes import is_dispatch_expired, start_window, unsent_deadline
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 from dkronpy.core.planner.timing.follow_ups import digest_work
 from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
-from dkronpy.core.values.units import TimeNs
+from dkronpy.core.values.units import MINUTE, TimeNs
+
+_MAX_TRIAL_DELAY_NS: Final = MINUTE
+"""Nobody waits any longer for a trial that is older."""
 
 
 class Start(Enum):
@@ -40,13 +44,15 @@ class Start(Enum):
     """Any attempt of a backfill's run, or a further attempt of a `PAST_STEP`."""
     REQUEST = auto()
     """Any attempt of a rerun, or of a run that was requested for now."""
+    TRIAL = auto()
+    """A run of an unsaved job, from `job try` or `exec`."""
 
     @classmethod
     def of(cls, run: Execution) -> Start:
         if run.trigger is Trigger.BACKFILL:
             return cls.BACKFILL
         if not (run.trigger in AUTOMATIC_TRIGGERS or run.is_planned):
-            return cls.REQUEST
+            return cls.TRIAL if is_trial(run.job) else cls.REQUEST
         if run.is_for_past:
             return cls.BACKFILL if run.attempt > 1 else cls.PAST_STEP
         return cls.RETRY if run.attempt > 1 else cls.AUTOMATIC
@@ -158,11 +164,18 @@ def _lacks_approval(scheduler: SchedulerState, job: Job, run: Execution) -> WhyN
     return _approval_void(scheduler, newest, run)
 
 
+def _needs_approval(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
+    if any(each and scheduler.chains.find_approval(each, run) for each in (job, scheduler.current(job.name))):
+        return WhyNot(Reason.CANCELLED, "the job needs approval, for which a trial can't wait: save it and run it")
+    return None
+
+
 def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     if job.parameters and not run.follows_step and (outdated := describe_outdated_values(job.parameters, run.env)):
         return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=outdated))
     has_parents = job.parents or (run.origin is not None and run.origin.parents)
-    if has_parents and run.origin is not None and (missing := describe_missing_data(run, job, scheduler.env)):
+    gets_data = run.origin is not None or is_trial(run.job)
+    if has_parents and gets_data and (missing := describe_missing_data(run, job, scheduler.env)):
         return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=missing))
     return None
 
@@ -188,6 +201,15 @@ def _too_late(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | N
     return WhyNot(Reason.OUTSIDE_WINDOW) if is_expired else None
 
 
+def _trial_too_late(scheduler: SchedulerState, _job: Job, run: Execution) -> WhyNot | None:
+    is_late = not run.attempt and scheduler.now - run.fire > _MAX_TRIAL_DELAY_NS
+    return WhyNot(Reason.CANCELLED, "no leader could start it in time") if is_late else None
+
+
+def _not_in_charge(scheduler: SchedulerState, _job: Job, _run: Execution) -> WhyNot | None:
+    return WhyNot(Reason.PAUSED) if scheduler.other_cluster.is_in_charge else None
+
+
 def _paused(scheduler: SchedulerState, _job: Job, _run: Execution) -> WhyNot | None:
     return WhyNot(Reason.PAUSED) if scheduler.is_paused else None
 
@@ -210,6 +232,8 @@ RULES: Final = (
     _Rule(_deleted, ExecutionState.SKIPPED),
     _Rule(_disabled, ExecutionState.SKIPPED, (Start.AUTOMATIC, Start.PAST_STEP)),
     _Rule(_already_succeeded, ExecutionState.SKIPPED, (Start.AUTOMATIC,)),
+    _Rule(_not_in_charge, ExecutionState.SKIPPED, (Start.TRIAL,)),
+    _Rule(_needs_approval, ExecutionState.SKIPPED, (Start.TRIAL,)),
     _Rule(_lacks_approval, ExecutionState.SKIPPED),
     _Rule(_missing_data, ExecutionState.SKIPPED),
     _Rule(_trial_restore, ExecutionState.SKIPPED),
@@ -218,5 +242,6 @@ RULES: Final = (
     _Rule(_paused, ExecutionState.QUEUED, (Start.AUTOMATIC, Start.RETRY, Start.PAST_STEP, Start.BACKFILL)),
     _Rule(_excluded, ExecutionState.QUEUED, (Start.AUTOMATIC, Start.RETRY)),
     _Rule(_too_late, ExecutionState.MISSED, (Start.AUTOMATIC,)),
+    _Rule(_trial_too_late, ExecutionState.SKIPPED, (Start.TRIAL,)),
 )
 """The first rule that applies decides."""

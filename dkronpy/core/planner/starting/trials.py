@@ -9,14 +9,12 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import executor_obstacle, find_absent_nodes, find_nodes, required_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.chain_variables import describe_missing_data
 from dkronpy.core.planner.starting.concurrency import find_wait
 from dkronpy.core.planner.starting.decisions import add_run, launch_run
+from dkronpy.core.planner.starting.gate import GateAnswer, ask_gate
 from dkronpy.core.planner.why_not import WhyNot
-from dkronpy.core.values.units import HOUR, MINUTE, TimeNs
+from dkronpy.core.values.units import HOUR, TimeNs
 
-MAX_START_DELAY_NS: Final = MINUTE
-"""Nobody waits any longer for a trial that is older, such as one from a backup."""
 MAX_TRIAL_DURATION_NS: Final = HOUR
 
 
@@ -46,20 +44,12 @@ def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id:
     if record.only and (no_node is None or no_node.absent_nodes):
         absent = find_absent_nodes(scheduler, job, template, nodes)
         no_node = None if absent else no_node  # After a failover, the nodes need a moment to connect.
-    if scheduler.other_cluster.is_in_charge or scheduler.is_from_trial_restore(record.at):
-        why_not = WhyNot(Reason.PAUSED)
-    elif any(each and scheduler.chains.find_approval(each, template) for each in (job, scheduler.current(job.name))):
-        why_not = WhyNot(Reason.CANCELLED, "the job needs approval, for which a trial can't wait: save it and run it")
-    elif now - record.at > MAX_START_DELAY_NS:
-        why_not = WhyNot(Reason.CANCELLED, "no leader could start it in time")
-    elif missing := describe_missing_data(template, job, scheduler.env):
-        why_not = WhyNot(Reason.MISSING_DATA, missing)
-    else:
-        why_not = no_node or find_wait(scheduler, job, new=False, run=template)
-    if why_not is None:
-        launch_run(scheduler, batch, job, template, nodes, absent)
-        return
-    result = why_not.apply_to(template, ExecutionState.SKIPPED, finished=now)
+    if (answer := ask_gate(scheduler, job, template)) is None:
+        if (why_not := no_node or find_wait(scheduler, job, new=False, run=template)) is None:
+            launch_run(scheduler, batch, job, template, nodes, absent)
+            return
+        answer = GateAnswer(ExecutionState.SKIPPED, why_not)
+    result = answer.apply_to(template, now)
     add_run(scheduler, batch, [result])
     batch.results.append((result, None))
 

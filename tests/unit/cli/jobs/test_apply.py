@@ -265,11 +265,14 @@ def test_reports_what_was_done_when_the_store_fails(server: FakeServer, apply: A
 
 
 def test_warnings(client: Client, apply: Apply) -> None:
-    jobs = [JOB.replace("a,", f"j{index},", 1).replace("date", "date, mem_limit: 512B") for index in range(25)]
+    jobs = [
+        JOB.replace("a,", f"j{index},", 1).replace("date", f"date, mem_limit: {512 + index % 25}B")
+        for index in range(26)
+    ]
     result = apply(f"[{', '.join(jobs)}]")
     assert result.code == 0
     lines = result.err.splitlines()
-    assert lines[0].startswith("dkron: warning: j0: executor_config.mem_limit: 512B")
+    assert lines[0].startswith("dkron: warning: j0, j25: executor_config.mem_limit: 512B")
     assert len(lines) == 21
     assert mentions(lines[-1], "5 more…--format json")
 

@@ -78,6 +78,13 @@ def test_an_old_request_does_not_run() -> None:
     assert (batch.dispatches, batch.results[0][0].state) == ([], ExecutionState.SKIPPED)
 
 
+def test_a_trial_from_a_backup_does_not_run_again() -> None:
+    scheduler = leader(NAME)
+    scheduler.cursor = msgspec.structs.replace(scheduler.cursor, restored=NOW + 1)
+    batch = step_after(scheduler, 2)
+    assert (batch.dispatches, batch.results[0][0].reason) == ([], Reason.UNKNOWN_OUTCOME)
+
+
 ALONE = msgspec.structs.replace(JOB, concurrency=Concurrency.FORBID, concurrency_groups=())
 
 

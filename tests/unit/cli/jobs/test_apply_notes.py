@@ -1,0 +1,36 @@
+"""What `dkron apply` says about the meaning of a file, and what `dkron job edit --set` leaves alone."""
+
+from tests.unit.cli.jobs import test_apply
+
+client, apply = test_apply.client, test_apply.apply
+CHAIN = """\
+name: dump
+steps:
+  - {name: fetch, command: date, tags: {role: web}}
+  - {name: write, command: date, tags: {role: db}}
+  - {name: tidy, command: date}
+  - {name: tell, command: date}
+"""
+
+
+def test_steps_that_move_with_their_parent_share_a_line(client, apply):
+    assert "dump-tidy, dump-tell: it has no tags, so it runs on a node with role=db" in apply(CHAIN).err
+    assert "no tags" not in apply(CHAIN).err
+    without_parent = "\n".join(line for line in CHAIN.split("\n") if "write" not in line)
+    said = apply(without_parent, "--dry-run").err
+    assert "dump-tidy, dump-tell: it moves from a node with role=db to a node with role=web" in said
+
+
+def test_a_text_that_is_stored_differently_is_named_once(client, apply):
+    job = "{name: a, command: date, env: {PATH: '$PATH:/opt/bin'}}"
+    assert "a: each run fills in PATH in its env" in apply(job).err
+    assert "fills in" not in apply(job).err
+
+
+def test_a_setting_changes_one_header(client, apply, dkron):
+    apply("{name: a, url: 'http://a/', headers: {Accept: a, X-Debug: 1}, rollout: {at_once: 2}}")
+    settings = ("headers.X-Debug=null", "headers.X-New=2", "rollout=null", "timeout=5m")
+    assert dkron("job", "edit", "a", *(f"--set={each}" for each in settings)).code == 0
+    job = client.job("a")
+    config = job["executor_config"]
+    assert (config["headers"], config["timeout"], job["rollout"]) == ('["Accept: a","X-New: 2"]', "5m", None)
