@@ -8,7 +8,6 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Callable
 from functools import partial
 from typing import cast
 
@@ -16,7 +15,7 @@ import msgspec
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import execution_id
-from dkronpy.core.options.hosted_values import fill_option
+from dkronpy.core.options.option_places import fill_option, map_texts
 from dkronpy.core.values.filling import fill_secrets
 from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.executors.contract import Context, Failed
@@ -51,10 +50,13 @@ def _create_executor(dispatch: Dispatch) -> AnyExecutor:
     values = dispatch.values
     fill = partial(fill_option, describe(dispatch.executor, executor), dispatch.config, values=values)
     filled: dict[str, object] = {}
+    for field in msgspec.structs.fields(options):
+        if "{{" in dispatch.config.get(option := field.encode_name, ""):
+            try:
+                filled[field.name] = map_texts(getattr(options, field.name), partial(fill, option))
+            except ValueError as error:
+                raise Failed(f"{option}: {error}") from error
     try:
-        for field in msgspec.structs.fields(options):
-            if "{{" in dispatch.config.get(field.encode_name, ""):
-                filled[field.name] = _map_texts(getattr(options, field.name), field.encode_name, fill)
         options = msgspec.structs.replace(options, **filled) if filled else options
     except ValueError as error:
         raise Failed(str(error)) from error
@@ -64,25 +66,10 @@ def _create_executor(dispatch: Dispatch) -> AnyExecutor:
     # These come last, because an SSH server only takes the first 128 variables.
     env |= {name: value for name, value in dispatch.chain_env.items() if name not in env}
     run_id = execution_id(dispatch.run_id, dispatch.attempt, dispatch.node)
-    return executor(
-        options, Context(dispatch.job, run_id, dispatch.node, env, overrides, values.variables, values.types)
+    context = Context(
+        dispatch.job, run_id, dispatch.node, env, overrides, values.variables, values.types, values.secrets
     )
-
-
-def _map_texts(value: object, option: str, fill: Callable[[str, str], str]) -> object:
-    """Return an option's value with each of its texts filled in. Raises Failed."""
-    match value:
-        case str():
-            try:
-                return fill(option, value)
-            except ValueError as error:
-                raise Failed(f"{option}: {error}") from error
-        case tuple():
-            return tuple(_map_texts(item, option, fill) for item in cast("tuple[object, ...]", value))
-        case dict():
-            return {name: _map_texts(item, option, fill) for name, item in cast("dict[str, object]", value).items()}
-        case _:
-            return value
+    return executor(options, context)
 
 
 async def _run(executor: AnyExecutor) -> int:

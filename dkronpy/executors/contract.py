@@ -7,6 +7,7 @@ from contextlib import suppress
 from importlib.util import find_spec
 from typing import Annotated, ClassVar, NamedTuple
 
+from dkronpy.core.values.filling import Values
 from dkronpy.plugins.contract import Failed as Failed
 from dkronpy.plugins.contract import Plugin
 from dkronpy.plugins.options import Duration, Options
@@ -35,7 +36,14 @@ class Context(NamedTuple):
     variables: Mapping[str, str] = {}
     """What `{{var: NAME}}` stands for. The options already have these values."""
     types: Mapping[str, str] = {}
-    """The declared types of the job's parameters, such as `integer`."""
+    """The types of `variables`, if known: `string`, `integer`, `number`, `boolean`, `date`, `json` or `null`."""
+    secrets: Mapping[str, str] = {}
+    """The secrets that the options name."""
+
+    @property
+    def values(self) -> Values:
+        """For an executor that hands the values over beside a text, as SQL's parameters are."""
+        return Values(self.secrets, self.variables, types=self.types)
 
 
 def missing_package(module: str, extra: str) -> str:

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
-from urllib.parse import quote_plus, unquote, urlsplit
+from urllib.parse import unquote, urlsplit
 
 import msgspec
 
@@ -19,12 +19,13 @@ from dkronpy.core.options.http import SIGNING_OPTION, HttpConfig, fill_request
 from dkronpy.core.options.options import ExecutorConfigError, validate_http_url
 from dkronpy.core.options.shell import ShellConfig
 from dkronpy.core.options.webhooks import parse_signing_keys
-from dkronpy.core.values.filling import escape_for_json, escape_url_part, fill_secrets, is_form
+from dkronpy.core.values.filling import fill_secrets
 from dkronpy.core.values.masked_data import mark_masks
 from dkronpy.core.values.placeholders import (
     find_secret_names,
     uses_variables,
 )
+from dkronpy.core.values.places import list_escaped_forms
 from dkronpy.util.net.urls import split_url
 
 # ---- Replaces secrets in the output of a job by `***`, also if they arrive in pieces.
@@ -177,8 +178,7 @@ def _iter_encodings(secret: str) -> Iterator[bytes]:
     for line in secret.splitlines():
         if len(line.strip()) >= MIN_MASKED_CHARS:
             yield line.strip().encode()
-    if (escaped := escape_for_json(secret)) != secret:
-        yield escaped.encode()
+    yield from (form.encode() for form in list_escaped_forms(secret) if len(form) >= MIN_MASKED_CHARS)
     if secret.lstrip().startswith(("{", "[")):
         with suppress(msgspec.DecodeError):  # data that a job returns is stored as compact JSON
             compact = msgspec.json.encode(msgspec.json.decode(secret))
@@ -225,10 +225,7 @@ def _fill_request(dispatch: Dispatch, template: HttpConfig) -> tuple[Dispatch, H
     config, problems = fill_request(template, dispatch.values)
     if problems:
         raise ExecutorConfigError(problems)
-    names = find_secret_names(template.body) if is_form(template.content_type) else []
-    forms = [quote_plus(secrets[name]) for name in names]
-    if config.display_url:
-        forms += _check_url(config, secrets)
+    forms = _check_url(config, secrets) if config.display_url else []
     if names := find_secret_names(dispatch.config.get(SIGNING_OPTION, "")):
         config = msgspec.structs.replace(config, signing_keys=config.signing_keys + _read_signing_keys(names, secrets))
     # The encoded forms must be masked too, so they are added as secrets with made-up names.
@@ -253,7 +250,7 @@ def _check_url(config: HttpConfig, secrets: Mapping[str, str]) -> list[str]:
     values = {name: secrets[name].strip() for name in find_secret_names(config.display_url)}
     try:
         validate_http_url(config.url)
-        return [form for value in values.values() for form in (escape_url_part(value), *_list_url_forms(value))]
+        return [form for value in values.values() for form in _list_url_forms(value)]
     except ValueError:  # its message has the URL
         fix = " or ".join(f"dkron secret set {name}" for name in values) or "dkron settings"
         problem = f"is not a URL with its {'secrets' if values else 'variables'}: correct it with {fix}"

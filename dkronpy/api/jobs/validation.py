@@ -13,11 +13,12 @@ from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mis
 from dkronpy.core.model.calendar import Blackout
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.job_variables import (
-    find_unfilled_references,
     find_variable_errors,
+    may_name_values,
     with_body_placeholders,
     with_env_placeholders,
 )
+from dkronpy.core.model.near_misses import find_near_misses
 from dkronpy.core.model.nodes.member import split_tag_count
 from dkronpy.core.model.plain_secrets import find_plaintext_secrets
 from dkronpy.core.model.references import may_have_references
@@ -159,13 +160,13 @@ def _check(
 
 def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
     """Write into a job what its texts mean here, but not in other schedulers. Texts that `old` has stay as they are."""
-    if not any("\n" in text or "$" in text or '"var"' in text for text in job.executor_config.values()):
+    if not (may_name_values(job) or any("\n" in text for text in job.executor_config.values())):
         return job
     config = with_stop_line(job.executor, job.executor_config, old.executor_config if old else {}, job.intended)
     if config is not job.executor_config:
         job = msgspec.structs.replace(job, executor_config=config)
     cluster = known.variables or ()
-    return with_body_placeholders(with_env_placeholders(job, old, cluster), old, cluster)
+    return with_body_placeholders(with_env_placeholders(job, old, cluster), old, cluster, known.secrets)
 
 
 def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNames) -> executors.Problems:
@@ -173,10 +174,10 @@ def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNa
 
     def find(job: Job) -> list[tuple[str, str]]:
         errors = [*find_variable_errors(job, ALL_NAMES if known.variables is None else known.variables)]
-        mistakes = () if dialect.is_foreign else find_unfilled_references(job, known.variables or ())
+        mistakes = () if dialect.is_foreign else find_near_misses(job, known.variables or (), known.secrets)
         return errors + [(field, message) for field, message in mistakes if field not in job.intended]
 
-    if not (may_have_references(job) or "$" in "".join(job.executor_config.values())):
+    if not (may_have_references(job) or may_name_values(job)):
         return []
     errors = find(job)
     kept = find(old) if errors and old is not None else []
@@ -338,7 +339,7 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
     # Only jobs from other schedulers, backups and earlier releases can have these.
     for find in (find_script_mistakes, find_misplaced_placeholders, find_text_mistakes):
         warnings += find(job.executor, config)
-    return [*warnings, *find_unfilled_references(job)]
+    return [*warnings, *find_near_misses(job)]
 
 
 def name_in(data: object) -> str | None:

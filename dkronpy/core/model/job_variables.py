@@ -10,22 +10,28 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, FAILED_STEP_VARIABLE, HARMLESS_VARIABLES
 from dkronpy.core.options import executors
-from dkronpy.core.options.hosted_values import fill_option, is_read_by_shell
-from dkronpy.core.options.http import HttpConfig, fill_request
-from dkronpy.core.options.options import FieldProblem
+from dkronpy.core.options.option_places import find_places
+from dkronpy.core.options.options import FieldProblem, OptionType, option_types
 from dkronpy.core.values.environment import NODE_VARIABLES, parse_environment
-from dkronpy.core.values.filling import Values
 from dkronpy.core.values.placeholders import (
     OPTIONS_WITH_SECRETS,
     find_file_paths,
     find_secret_names,
     find_variable_names,
     placeholder,
+    placeholder_name,
 )
+from dkronpy.core.values.places import TABLE, Source
 
-_VARIABLE_OBJECT_PATTERN: Final = re.compile(r'\{"var":"(\w+)"\}')
-_UNSPACED_PATTERN: Final = re.compile(r'\{\{\s*+(var|file):([^\s{}"]{1,80}+)\s*+\}\}')
+VALUE_OBJECT_PATTERN: Final = re.compile(r'\{"(var|secret|file)":"([^"\\{}]{1,4096}+)"\}')
+"""What `{var: NAME}` in an object is stored as, unless it becomes a placeholder."""
+_VALUE_HINT_PATTERN: Final = re.compile(r'\$|\{(?:\{|\s*+"?(?:var|secret|file)\b)')
 _SHELL_REFERENCE_PATTERN: Final = re.compile(r"\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))", re.ASCII)
+
+
+def may_name_values(job: Job) -> bool:
+    """A quick check that rules out placeholders, and texts that look like them, for most jobs."""
+    return _VALUE_HINT_PATTERN.search("".join(job.executor_config.values())) is not None
 
 
 def is_run_variable(job: Job, name: str) -> bool:
@@ -63,20 +69,32 @@ def with_env_placeholders(job: Job, old: Job | None, cluster: Container[str]) ->
     )
 
 
-def with_body_placeholders(job: Job, old: Job | None, cluster: Container[str]) -> Job:
-    """Return a job with a placeholder for each `{var: NAME}` in a body that was written as an object, if the job knows
-    that name. Other such objects are the receiver's business."""
+def with_body_placeholders(job: Job, old: Job | None, cluster: Container[str], secrets: Container[str]) -> Job:
+    """Return a job with a placeholder for each `{var: NAME}` and `{secret: NAME}` in an option that was written as an
+    object, if the name is known. Other such objects may be the receiver's business."""
 
     def convert(match: re.Match[str]) -> str:
-        return placeholder("var", match[1]) if match[1] in cluster or is_run_variable(job, match[1]) else match[0]
+        kind, name = match.groups()
+        if kind == "secret" and name in secrets:  # It is a string, even if it reads as a number.
+            return placeholder(kind, name) if match[0] == match.string else f'"{placeholder(kind, name)}"'
+        return (
+            placeholder(kind, name) if kind == "var" and (name in cluster or is_run_variable(job, name)) else match[0]
+        )
 
-    bodies = {
-        option: _VARIABLE_OBJECT_PATTERN.sub(convert, text)
-        for option, text in job.executor_config.items()
-        if option in ("body", "message", "message.body") and f"executor_config.{option}" not in job.intended
-        if old is None or old.executor_config.get(option) != text
+    documents = {
+        option: VALUE_OBJECT_PATTERN.sub(convert, text)
+        for option, text in list_documents(job)
+        if f"executor_config.{option}" not in job.intended and (old is None or old.executor_config.get(option) != text)
     }
-    return msgspec.structs.replace(job, executor_config=job.executor_config | bodies)
+    return msgspec.structs.replace(job, executor_config=job.executor_config | documents)
+
+
+def list_documents(job: Job) -> Iterator[tuple[str, str]]:
+    """Yield (option, text) for the options that may have been written as an object or a list of any shape."""
+    description = executors.find_executor(job.executor)
+    for option, text in fillable_options(job).items():
+        if description and text.startswith(("{", "[")) and option_types(description).get(option) is OptionType.TEXT:
+            yield option, text
 
 
 def _read_env(job: Job) -> dict[str, str]:
@@ -100,8 +118,8 @@ def find_variable_errors(job: Job, cluster: Container[str]) -> Iterator[FieldPro
             yield field, f"{shown} would be the name of a secret, not its value: write that secret's placeholder here"
     if not job.is_later_step:  # It also gets the variables of its first step's schedules: see `graph_checks.py`.
         yield from find_unknown_variables(job, cluster)
-    if job.executor != "shell" and any(map(find_variable_names, job.executor_config.values())):
-        yield from _find_misplaced_inputs(job)
+    if "{{" in "".join(job.executor_config.values()):
+        yield from _find_refused_values(job)
 
 
 def find_unknown_variables(job: Job, cluster: Container[str], of_chain: Container[str] = ()) -> Iterator[FieldProblem]:
@@ -119,7 +137,9 @@ def _find_nested(field: str, *texts: str) -> Iterator[FieldProblem]:
 def _list_uses(job: Job) -> Iterator[tuple[str, str]]:
     """Yield (option, name) for each variable that has to come from the run or the cluster."""
     if job.executor != "shell":
-        yield from ((option, name) for option, text in _fillable(job).items() for name in find_variable_names(text))
+        yield from (
+            (option, name) for option, text in fillable_options(job).items() for name in find_variable_names(text)
+        )
     elif "{{" in job.executor_config.get("env", ""):
         available = {*NODE_VARIABLES}
         for own, text in _read_env(job).items():
@@ -127,52 +147,19 @@ def _list_uses(job: Job) -> Iterator[tuple[str, str]]:
             yield from (("env", name) for name in find_variable_names(text) if name not in available)
 
 
-def _fillable(job: Job) -> Mapping[str, str]:
+def fillable_options(job: Job) -> Mapping[str, str]:
     options = OPTIONS_WITH_SECRETS.get(job.executor)
     return {name: text for name, text in job.executor_config.items() if options is None or name in options}
 
 
-def _find_misplaced_inputs(job: Job) -> Iterator[FieldProblem]:
-    """Fill in samples, as a run would fill in its values."""
-    config = job.executor_config
-    description = executors.find_executor(job.executor)
-    if description is None or executors.check_executor_config(job.executor, config):
-        return
-    texts = " ".join(config.values())
-    names = find_variable_names(texts)
-    settings = {name for name in names if not is_run_variable(job, name)}
-    values = Values(dict.fromkeys(find_secret_names(texts), "1"), dict.fromkeys(names, "1"), settings)
-    if isinstance(parsed := executors.parse_executor_config(job.executor, config), HttpConfig):
-        yield from fill_request(parsed, values)[1]
-        return
-    for option, text in config.items():
-        try:
-            fill_option(description, config, option, text, values)
-        except ValueError as error:
-            yield f"executor_config.{option}", str(error)
-
-
-def find_unfilled_references(job: Job, cluster: Container[str] = ()) -> Iterator[FieldProblem]:
-    """Yield a mistake for each option with text that looks like a variable, but would be sent as it is written."""
-    for option, text in _fillable(job).items():
-        if "{{" in text and (match := _UNSPACED_PATTERN.search(text)):
-            yield _describe_unfilled(option, match[0], placeholder(match[1], match[2]))
-    yield from _find_shell_references(job, cluster)
-
-
-def _describe_unfilled(option: str, written: str, meant: str) -> FieldProblem:
-    field = f"executor_config.{option}"
-    return field, f"{written} would be sent as it is written: write {meant}, or intended: [{field}] if it is plain text"
-
-
-def _find_shell_references(job: Job, cluster: Container[str]) -> Iterator[FieldProblem]:
-    """Find the `$NAME` of a known variable where no shell reads it."""
-    if job.executor == "shell" or "$" not in "".join(job.executor_config.values()):
-        return
-    description = executors.find_executor(job.executor)
-    for option, text in _fillable(job).items():
-        if description is None or is_read_by_shell(description, job.executor_config, option):
-            continue
-        names = (braced or plain for braced, plain in _SHELL_REFERENCE_PATTERN.findall(text))
-        if name := next((name for name in names if name in cluster or is_run_variable(job, name)), ""):
-            yield _describe_unfilled(option, f"${name}", placeholder("var", name))
+def _find_refused_values(job: Job) -> Iterator[FieldProblem]:
+    """Look up each placeholder in the table of places."""
+    for option, match, place in find_places(job.executor, job.executor_config):
+        field, name = f"executor_config.{option}", placeholder_name(match)
+        if match["var"]:
+            source = Source.INPUT if is_run_variable(job, name) else Source.CLUSTER
+        else:
+            source = Source.SECRET if match["secret"] else Source.FILE
+        rule = TABLE[place][source]
+        if rule.refusal and not (rule.write and field in job.intended):
+            yield field, f"{match[0][:200]} {rule.refusal.format(name=name[:200])}"

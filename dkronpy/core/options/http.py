@@ -21,7 +21,8 @@ from dkronpy.core.options.options import (
     validate_http_url,
 )
 from dkronpy.core.options.webhooks import ID_HEADER, SIGNATURE_HEADER, TIMESTAMP_HEADER, parse_signing_keys
-from dkronpy.core.values.filling import Values, fill_body, fill_header, fill_url
+from dkronpy.core.values import layouts
+from dkronpy.core.values.filling import Values, fill_url
 from dkronpy.core.values.go_pattern import Pattern, PatternError, compile_go_pattern
 from dkronpy.core.values.placeholders import (
     find_secret_names,
@@ -131,9 +132,11 @@ def fill_request(config: HttpConfig, values: Values) -> tuple[HttpConfig, list[F
         config,
         url=fill("url", fill_url, config.url, values) if has_values else config.url,
         display_url=config.url if has_values else "",
-        headers=tuple((name, fill("headers", fill_header, name, text, values)) for name, text in config.headers),
+        headers=tuple(
+            (name, fill("headers", values.fill, text, layouts.of_header(name))) for name, text in config.headers
+        ),
         secret_headers=tuple(name for name, text in config.headers if find_secret_names(text)),
-        body=fill("body", fill_body, config.body, values, config.content_type),
+        body=fill("body", values.fill, config.body, layouts.of_body(config.body, config.content_type)),
         has_secret_body=bool(find_secret_names(config.body)),
     )
     return filled, problems

@@ -17,7 +17,7 @@ from dkronpy.core.options.options import FieldProblem, OptionType, PluginDescrip
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.options.shell_syntax import LIST_FIX, describe_shell_syntax, find_operator_items
 from dkronpy.core.values.environment import format_environment
-from dkronpy.core.values.placeholders import as_placeholder, respell_placeholders
+from dkronpy.core.values.placeholders import ALL_KINDS, BODY_OPTIONS, as_placeholder, respell_placeholders
 from dkronpy.core.values.scalars import as_bool, as_choice, as_text, describe_type
 from dkronpy.core.values.units import format_duration, format_size, parse_bytes, parse_duration
 
@@ -107,7 +107,7 @@ def _convert_command(value: Any) -> Any:
     """Quote the words of a list, so that the program gets exactly these."""
     if not isinstance(value, list):
         return value
-    words = [as_text(word) for word in cast("list[object]", value)]
+    words = [as_text(as_placeholder(word, ALL_KINDS)) for word in cast("list[object]", value)]
     if words and isinstance(words[0], str) and words[0][:1] != "/" and len(words[0].split()) > 1:
         fix = "write each word as an item, or several commands as lines of a text"
         raise ValueError(f"{words[0][:80]!r} is not a program: {fix}")
@@ -138,19 +138,30 @@ def _encode_number(number: float) -> float | msgspec.Raw:
     return float(number)
 
 
-def _convert_text(value: Any) -> Any:
+def _convert_message(value: Any) -> Any:
     """Write `{secret: NAME}` as a placeholder, and any other object or a list as JSON."""
     return _convert_body(as_placeholder(value))
 
 
+def _convert_text(value: Any) -> Any:
+    return _convert_body(as_placeholder(value, ALL_KINDS))
+
+
+def _convert_key(value: Any) -> Any:
+    """The option takes a file's path as it is."""
+    is_file = as_placeholder(value, ("file",)) is not value
+    return value["file"] if is_file else _convert_text(value)
+
+
 def _convert_url(value: Any) -> Any:
-    text = as_placeholder(value)
+    text = as_placeholder(value, ALL_KINDS)
     return respell_placeholders(text) if isinstance(text, str) else text
 
 
 def _convert_signing_secrets(value: Any) -> Any:
     """Write one secret or a list of them, each as a text or as `{secret: NAME}`, with blanks between them."""
-    items = [*map(as_placeholder, cast("list[object]", value) if isinstance(value, list) else [value])]
+    given = cast("list[object]", value) if isinstance(value, list) else [value]
+    items = [as_placeholder(item, ALL_KINDS) for item in given]
     return " ".join(items) if all(isinstance(item, str) for item in items) else value
 
 
@@ -159,7 +170,7 @@ def _convert_headers(value: Any) -> Any:
         value = [line.strip() for line in value.split("\n") if line.strip()]
     if isinstance(value, dict):
         given = cast("dict[str, object]", value)
-        headers = {name: as_text(as_placeholder(text, ("secret", "var"))) for name, text in given.items()}
+        headers = {name: as_text(as_placeholder(text, ALL_KINDS)) for name, text in given.items()}
         if wrong := next((name for name, text in headers.items() if not isinstance(text, str)), None):
             kind = describe_type(headers[wrong])
             raise ValueError(f'{wrong[:80]} must be a string, not {kind}: write "" for an empty one')
@@ -171,7 +182,8 @@ def _convert_list(value: Any) -> Any:
     """Write a list as JSON, with texts for its items."""
     if not isinstance(value, list):
         return value
-    return msgspec.json.encode([as_text(item) for item in cast("list[object]", value)]).decode()
+    items = [as_text(as_placeholder(item, ALL_KINDS)) for item in cast("list[object]", value)]
+    return msgspec.json.encode(items).decode()
 
 
 _TYPE_CONVERTERS: Final[Mapping[OptionType, Callable[[Any], Any]]] = {
@@ -182,7 +194,7 @@ _TYPE_CONVERTERS: Final[Mapping[OptionType, Callable[[Any], Any]]] = {
     OptionType.COMMAND: _convert_list,
     OptionType.MAP: format_environment,
     OptionType.SECRET: _convert_text,
-    OptionType.KEY: _convert_text,
+    OptionType.KEY: _convert_key,
 }
 _SPECIAL_CONVERTERS: Final[Mapping[str, _Converters]] = {
     "shell": {"command": _convert_command},
@@ -205,6 +217,7 @@ def _converters_for(executor: PluginDescription) -> _Converters:
     if executor.name not in BUILT_IN_EXECUTORS:
         by_type[OptionType.TEXT] = _convert_text
     converters = {option.name: by_type[option.type] for option in executor.options if option.type in by_type}
+    converters |= {name: _convert_message for name in BODY_OPTIONS if converters.get(name) is _convert_text}
     return {**converters, **_SPECIAL_CONVERTERS.get(executor.name, {})}
 
 

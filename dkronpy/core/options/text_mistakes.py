@@ -39,9 +39,9 @@ def find_misplaced_placeholders(executor: str, config: Mapping[str, str]) -> Ite
             fix = f'write "${names[0][:80]}" in the command, with a shell' if is_shell else fix
             yield field, f"can't have a variable, which would stay as it is written: {fix}"
         elif paths := find_file_paths(text):
-            if not (is_shell and option == "env"):
-                yield field, "can't have {{file: …}}, which only the env of the executor shell reads: use a secret"
-            elif not all(path[0] == "/" or HOME_PATTERN.match(path) for path in paths):
+            if option not in allowed:
+                yield field, "can't have {{file: …}}, which only the env of the executor shell reads: remove it"
+            elif is_shell and not all(path[0] == "/" or HOME_PATTERN.match(path) for path in paths):
                 yield field, "names a file without its whole path: write one such as /run/secrets/db"
 
 

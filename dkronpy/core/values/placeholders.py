@@ -15,10 +15,18 @@ PLACEHOLDER_PATTERN: Final = re.compile(
 """Without the space, `{{var:NAME}}` is text, because bodies carry it to services such as Mailjet."""
 OPTIONS_WITH_SECRETS: Final = {"shell": ("env",), "http": ("url", "headers", "body", "signingSecret"), "external": ()}
 """The options that may contain placeholders, by executor. For any other executor, all options may."""
+BODY_OPTIONS: Final = frozenset({"body", "data", "input", "message", "message.body", "text"})
+"""The options with a document for the receiver, in which an object such as `{file: a.csv}` may be meant as it is."""
+ALL_KINDS: Final = ("secret", "var", "file")
 
 
 def placeholder(kind: str, name: str) -> str:
     return f"{{{{{kind}: {name}}}}}"
+
+
+def placeholder_name(match: re.Match[str]) -> str:
+    """Return the name or the path in a match of `PLACEHOLDER_PATTERN`."""
+    return match[match.lastindex or 0]
 
 
 def as_placeholder(value: Any, kinds: tuple[str, ...] = ("secret",)) -> Any:
@@ -57,7 +65,7 @@ def respell_placeholders(text: str, gap: str = " ") -> str:
     """Return the text with only `gap` in each placeholder, after its colon."""
     if "{{" not in text:
         return text
-    return PLACEHOLDER_PATTERN.sub(lambda match: f"{{{{{match.lastgroup}:{gap}{match[match.lastindex or 0]}}}}}", text)
+    return PLACEHOLDER_PATTERN.sub(lambda match: f"{{{{{match.lastgroup}:{gap}{placeholder_name(match)}}}}}", text)
 
 
 def uses_variables(config: Mapping[str, str]) -> bool:

@@ -8,9 +8,10 @@ from typing import Final
 
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.options.shell import ShellConfig, expand_home
+from dkronpy.core.values import layouts
 from dkronpy.core.values.env_file import MAX_ENV_FILE_BYTES, parse_env_file
 from dkronpy.core.values.environment import NODE_VARIABLES
-from dkronpy.core.values.placeholders import find_file_paths
+from dkronpy.core.values.placeholders import find_file_paths, find_variable_names
 from dkronpy.core.values.units import SECOND
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.system.process import UnixAccount
@@ -32,17 +33,22 @@ async def fill_env(
         files[path] = content.removesuffix("\n")
     values = dispatch.values
     variables = {name: inherited[name] for name in NODE_VARIABLES if name in inherited} | {**values.variables}
-    values = values._replace(variables=variables, files=files)
+    settings = {name for name in variables if name in values.settings or name not in values.variables}
+    values = values._replace(variables=variables, settings=settings, files=files)
     env: dict[str, str] = {}
     for name, text in config.env.items():
         variables.setdefault(name, inherited.get(name, ""))
         try:
-            env[name] = values.fill(text)
+            env[name] = values.fill(text, layouts.of_variable(text))
         except ValueError as error:
             raise NotStartedError(f"env: {name}: {error}") from error
         if len(env[name]) > MAX_ENV_FILE_BYTES:
             raise NotStartedError(f"env: {name} has more than {MAX_ENV_FILE_BYTES} characters: refer to fewer values")
         variables[name] = dispatch.overrides.get(name, env[name])
+        if name in dispatch.overrides or not settings.issuperset(find_variable_names(text)):
+            settings.discard(name)  # What is made of an input is an input.
+        else:
+            settings.add(name)
     return env, [*files.values()]
 
 

@@ -12,10 +12,11 @@ from dkronpy.core.model.job import FENCE_TAG, Job
 from dkronpy.core.model.nodes.member import PROTOCOL_LEVEL, PROTOCOL_TAG, Member
 from dkronpy.core.model.parameter import build_trigger_env
 from dkronpy.core.options.executors import find_executor
-from dkronpy.core.options.hosted_values import fill_option
+from dkronpy.core.options.option_places import fill_option
 from dkronpy.core.planner.placement.targeting import CandidateNodes
+from dkronpy.core.values import layouts
 from dkronpy.core.values.fields import SpecError
-from dkronpy.core.values.filling import Values, fill_body, fill_url
+from dkronpy.core.values.filling import Values, fill_url
 from dkronpy.executors import found
 from dkronpy.storage.catalog.keys import encode
 from tests.support.mentions import Mentions
@@ -27,6 +28,10 @@ KNOWN = ANY_NAMES._replace(variables={"API"})
 def save(dialect=Dialect.OWN, old=None, **fields):
     data = {"name": "a", "schedule": "@manually", "parameters": [{"name": "ID"}], **fields}
     return validate_job(data, dialect, KNOWN, now=0, old=old)
+
+
+def fill_body(text, values, content_type=""):
+    return values.fill(text, layouts.of_body(text, content_type))
 
 
 def hosted(executor, **options):
@@ -75,8 +80,8 @@ def test_accepts(fields):
         (hosted("sql", url="sqlite:a", statement="SELECT '%{{var: ID}}'"), "statement", "concat"),
         (hosted("sql", url="mysql://{{var: ID}}/a", statement="SELECT 1"), "url", "host"),
         (hosted("ssh", host="{{var: ID}}", command="a"), "host", "host"),
-        (hosted("ssh", host="a", command="rm {{var: ID}}"), "command", "$NAME"),
-        (hosted("docker", image="a", command=["sh", "-c", "rm {{var: ID}}"]), "command", "$NAME"),
+        (hosted("ssh", host="a", command="rm {{var: ID}}"), "command", '"$ID"'),
+        (hosted("docker", image="a", command=["sh", "-c", "rm {{var: ID}}"]), "command", '"$ID"'),
         (hosted("docker", image="a", env={"A": {"file": "/a"}}), "env", "secret"),
     ],
 )

@@ -10,7 +10,7 @@ import msgspec
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
 from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState, Usage
-from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES
+from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, TEXT_VARIABLES
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.filling import Values
 from dkronpy.core.values.placeholders import find_secret_names, options_with_secrets
@@ -49,7 +49,7 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
     parent_files: tuple[tuple[str, Archive], ...] = ()
     """The files that the node has to fetch first, each with the name of the parent."""
     types: dict[str, str] = {}
-    """The types of the job's parameters, which decide how JSON and SQL get their values."""
+    """The types of parameters and of the parents' values, which decide how JSON and SQL get them."""
 
     @property
     def key(self) -> ExecutionKey:
@@ -60,7 +60,7 @@ class Dispatch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_
         """What the placeholders in `config` stand for. An automatic variable that doesn't apply to the run is empty."""
         variables = {**dict.fromkeys(AUTOMATIC_VARIABLES, ""), **self.chain_env, **self.env, **self.overrides}
         settings = self.env.keys() - AUTOMATIC_VARIABLES - self.overrides.keys()
-        return Values(self.secrets, variables, settings, types=self.types)
+        return Values(self.secrets, variables, settings, types=dict.fromkeys(TEXT_VARIABLES, "string") | self.types)
 
     @property
     def secret_names(self) -> set[str]:

@@ -25,3 +25,8 @@ AUTOMATIC_VARIABLES: Final = frozenset[str]().union(
     *PREVIOUS_RUN_VARIABLES.values(),
 )
 """Nodes that limit commands accept no other variables, so add a name here one release before it is set."""
+TEXT_VARIABLES: Final = (
+    *("DKRON_JOB_NAME", "ENV_JOB_NAME", "JOB_NAME", "JOB_GROUP", "CONCURRENCY_GROUP", NODE_VARIABLE),
+    *("TRIGGER_TYPE", "TRIGGER_BY", "TRIGGER_DESCRIPTION", FAILED_STEP_VARIABLE),
+)
+"""The variables that are strings in JSON, even if they read as numbers."""

@@ -1,7 +1,8 @@
 """Describes a run's chain and its parents' runs to its process: as variables, and as the JSON of `$PARENTS_FILE`."""
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
+from functools import partial
 from itertools import product
 from typing import Final
 
@@ -18,6 +19,7 @@ from dkronpy.core.planner.chains.sharing import is_readable, lacks_files, withou
 from dkronpy.core.planner.starting.masked_values import describe_masked_data
 from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.masked_data import has_mask, without_masked_values
+from dkronpy.core.values.placeholders import find_variable_names, placeholder
 from dkronpy.core.values.times import format_epoch_seconds, format_rfc3339
 from dkronpy.util.plain_text import join_names
 
@@ -31,30 +33,42 @@ _FAILED_STATUSES: Final = (ParentStatus.FAILED, ParentStatus.PARTIALLY_FAILED)
 
 
 def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
-    """Return the variables. Each value of a parent has a name with and one without the parent's. A name that would have
-    different values, because of several parents, nodes or similar keys, is left out: any choice might be wrong."""
     env = {CHAIN_TIME_VARIABLE: format_epoch_seconds(execution.chain_time), NODE_VARIABLE: execution.node}
     if execution.origin is None:
         return env
-    candidates = defaultdict[str, set[str]](set)
-    for parent in execution.origin.parents:
-        for key, value in _list_values(parent):
-            for name in (variable_name(key), variable_name(parent.job, key)):
-                candidates[name].add(value)
-    of_parents = {*candidates}
-    if (shared := execution.shared) is not None:
-        env[FAILED_STEP_VARIABLE] = shared.failed
-        earlier = ((job, _list_data(data)) for job, data in shared.data.items())
-        for job, values in (*((parent.job, _list_values(parent)) for parent in execution.origin.parents), *earlier):
-            for (key, value), label in product(values, names_of_parent(job, shared.chain)):
-                candidates[variable_name(label, key)].add(value)
-    certain = [(name, values.pop()) for name, values in candidates.items() if len(values) == 1]
+    if execution.shared is not None:
+        env[FAILED_STEP_VARIABLE] = execution.shared.failed
+    certain, of_parents = name_parent_values(execution, _list_values, _list_data)
     room = MAX_ECS_VARIABLES_BYTES if executor == "ecs" else MAX_VARIABLES_BYTES
-    for _, size, name, value in sorted((pair[0] not in of_parents, json_size(pair), *pair) for pair in certain):
+    for _, size, name, value in sorted((pair[0] not in of_parents, json_size(pair), *pair) for pair in certain.items()):
         room -= size + _OVERHEAD_BYTES
         if room >= 0 and "\0" not in value:
             env[name] = value
     return env
+
+
+def name_parent_values(
+    execution: Execution,
+    list_values: Callable[[ParentRun], Iterator[tuple[str, str]]],
+    list_data: Callable[[Mapping[str, str]], Iterator[tuple[str, str]]],
+) -> tuple[dict[str, str], set[str]]:
+    """Return what the functions list of parents and of earlier steps' data, by variable, and the parents' own names.
+
+    Each value of a parent has a name with and one without the parent's. A name that would have different values,
+    because of several parents, nodes or similar keys, is left out: any choice might be wrong."""
+    parents = () if execution.origin is None else execution.origin.parents
+    candidates = defaultdict[str, set[str]](set)
+    for parent in parents:
+        for key, value in list_values(parent):
+            for name in (variable_name(key), variable_name(parent.job, key)):
+                candidates[name].add(value)
+    of_parents = {*candidates}
+    if (shared := execution.shared) is not None:
+        earlier = ((job, list_data(data)) for job, data in shared.data.items())
+        for job, values in (*((parent.job, list_values(parent)) for parent in parents), *earlier):
+            for (key, value), label in product(values, names_of_parent(job, shared.chain)):
+                candidates[variable_name(label, key)].add(value)
+    return {name: values.pop() for name, values in candidates.items() if len(values) == 1}, of_parents
 
 
 def has_parent_files(execution: Execution, job: Job) -> bool:
@@ -74,11 +88,13 @@ def describe_missing_data(execution: Execution, job: Job, cluster_env: Container
         return ""
     if execution.shared is not None and execution.shared.lacks_env:
         return "the chain's parameters were too large to be passed on: give it shorter ones"
+    if job.is_handler:  # Its missing values are empty.
+        return ""
     readable = [run for run in parents if is_readable(run, job)]
-    if not job.is_handler and (lost := [run.job for run in readable if run.incomplete]):
+    if lost := [run.job for run in readable if run.incomplete]:
         fix = "return less, as valid KEY=VALUE lines, JSON or files, and rerun that step"
         return f"the return data, files or parameters of {join_names(lost)} were lost: {fix}"
-    if not job.is_handler and (masked := describe_masked_data(without_private_data(execution, job), job)):
+    if masked := describe_masked_data(without_private_data(execution, job), job):
         return masked
     if not (needed := {*find_parent_variables(job.executor_config).needed}):
         return ""
@@ -89,15 +105,18 @@ def describe_missing_data(execution: Execution, job: Job, cluster_env: Container
         needed.discard(PARENT_FILES_VARIABLE)  # The node sets it.
     if not (name := min((name for name in needed if name not in cluster_env), default="")[:100]):
         return ""
+    is_placeholder = any(name in find_variable_names(text) for text in job.executor_config.values())
+    show = partial(placeholder, "var") if is_placeholder else "${}".format
     if not parents:
         why = f"no parent has started this run: rerun an earlier run, or give the trigger the variable {name}"
     elif len(readable) < len(parents) or job.private_parents:
         why = "the job's last editor may not read a parent's output: let somebody who may read it save the job"
     elif others := [each for each in given if each.endswith(name.removeprefix("PARENT"))]:
-        why = f"its parents have no such value, or differ in it: write ${min(others, key=len)}"
+        why = f"its parents have no such value, or differ in it: write {show(min(others, key=len))}"
     else:
         why = "no parent returned it, their values differ, or it is too large: check what they return"
-    return f"${name} has no value, because {why}. If it is optional, write ${{{name}:-}}"
+    optional = "let the parent return null or an empty text" if is_placeholder else f"write ${{{name}:-}}"
+    return f"{show(name)} has no value, because {why}. If it is optional, {optional}"
 
 
 def _list_values(parent: ParentRun) -> Iterator[tuple[str, str]]:

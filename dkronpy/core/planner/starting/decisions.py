@@ -41,6 +41,7 @@ from dkronpy.core.planner.starting.gate import GateAnswer, ask_gate, is_outcome_
 from dkronpy.core.planner.starting.local_dates import build_date_env, complete_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
 from dkronpy.core.planner.starting.slots import count_waiting_runs, waits_for_slot
+from dkronpy.core.planner.starting.value_types import with_types
 from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
 from dkronpy.core.planner.timing.follow_ups import digest_work, find_work
 from dkronpy.core.planner.why_not import WhyNot
@@ -316,8 +317,8 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
         chain_env=chain_env,
         parents=build_parents_file(execution),
         parent_files=archives,
-        types={parameter.name: parameter.type.value for parameter in job.parameters},
     )
+    message = with_types(message, execution, job, scheduler.known_job)
     if traceparent := scheduler.tracing.of_attempt(execution):
         message.chain_env[TRACE_VARIABLE] = traceparent
     batch.dispatches.append(PendingDispatch(message, execution.spool))
