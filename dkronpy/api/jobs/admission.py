@@ -109,11 +109,12 @@ def admit(documents: Sequence[object], door: Door) -> IncrementalWork[Admission]
     return result
 
 
-def admit_one(document: object, door: Door) -> JobPlan:
-    """Raises SpecError. The plan may still have `refusals`."""
-    result = finish(admit((document,), door))
+def admit_one(document: object, door: Door, others: Sequence[object] = ()) -> JobPlan:
+    """Return the plan for a job, as if the `others` were written with it. It may have `refusals`. Raises SpecError."""
+    result = finish(admit((document, *others), door))
     if result.errors:
-        raise SpecError([(error.field, error.message) for error in result.errors])
+        prefixes = ["", *(f"with_jobs.{index}." for index in range(len(others)))]
+        raise SpecError([((prefixes[index] + field).rstrip("."), text) for index, field, text in result.errors])
     return next(iter(result.plans.values()))
 
 
@@ -247,8 +248,8 @@ class _Admitting:
         jobs = {name: plan.job for name, plan in plans.items()}
         if door.visibility is None or mirror is None:
             graph = JobGraph(door.stored, {}, ChainIndex(), variables)
-            chains = {job.chain for job in jobs.values() if job.first_step}  # The server may have the rest of others.
-            errors = find_graph_errors(graph, {name: job for name, job in jobs.items() if job.chain in {"", *chains}})
+            whole = {"", *(job.chain for job in jobs.values() if job.first_step)}  # The server may have other steps.
+            errors = find_graph_errors(graph, {name: job for name, job in jobs.items() if job.chain in whole})
         elif door.request or any(job.parents or job.chain or name in mirror.dependents for name, job in jobs.items()):
             conflicts = ()
             if door.request:

@@ -22,9 +22,9 @@ def door_of(context: ApiContext, request: Request, dialect: Dialect, permission:
     return Door(dialect, known, context.services.now(), visibility, refusals, other_fields=JOB_RESPONSE_FIELDS)
 
 
-def admit_allowed(document: object, door: Door) -> JobPlan:
+def admit_allowed(document: object, door: Door, others: Sequence[object] = ()) -> JobPlan:
     """Raises SpecError, or HttpError 403."""
-    plan = admit_one(document, door)
+    plan = admit_one(document, door, others)
     raise_refusals(plan.refusals)
     return plan
 

@@ -7,9 +7,9 @@ from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of
 from dkronpy.api.base.days import with_days
-from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, object_of, schema_ref
+from dkronpy.api.base.describe import NULLABLE_STRING, JsonObject, array_of, object_of, schema_ref
 from dkronpy.api.base.parameters import InBody
-from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse, respond
+from dkronpy.api.base.responses import FieldErrorSchema, HttpError, JsonResponse, invalid, respond
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import Int64, RunId
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS
@@ -25,6 +25,7 @@ from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.model.runs.execution import NodeFilter
 from dkronpy.core.model.trigger_requests import parse_trigger, to_trigger
 from dkronpy.core.planner.missing_nodes import executor_obstacle
+from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS
 from dkronpy.storage.catalog.writing import check_startable
 
 _VALUES: Final = {"type": "object", "nullable": True, "description": "Values of the job's parameters."}
@@ -36,7 +37,12 @@ _NODES: Final = {
     "oneOf": [{"type": "string", "enum": ["all"]}, {"type": "array", "minItems": 1, "items": {"type": "string"}}],
     "description": "`all` that the job's tags pick, or the names of some of them. Default: one of them.",
 }
-_OWN_FIELDS: Final = {"values": _VALUES, "inputs_of": _INPUTS_OF, "nodes": _NODES}
+_WITH_JOBS: Final = {
+    **array_of(schema_ref("JobDefinition")),
+    "maxItems": MAX_ANCESTORS,
+    "description": "Its unsaved parents, and theirs. They don't run, but a job without tags gets theirs.",
+}
+_OWN_FIELDS: Final = {"with_jobs": _WITH_JOBS, "values": _VALUES, "inputs_of": _INPUTS_OF, "nodes": _NODES}
 _BODY: Final = {"allOf": [schema_ref("JobDefinition"), object_of(**_OWN_FIELDS)]}
 _TrialBody = Annotated[JsonObject, InBody(_BODY, required=True)]
 
@@ -69,7 +75,9 @@ class TrialRoutes(ContextResource, tag="jobs"):
         nodes = data.get("nodes")
         if nodes and not (data.get("depends_on") or data.get("parent_job")):
             document.setdefault("every_node", True)
-        plan = admit_allowed(document, door)
+        if not isinstance(others := data.get("with_jobs") or [], list) or len(others) > MAX_ANCESTORS:
+            raise invalid("with_jobs", f"must be a list of at most {MAX_ANCESTORS} jobs")
+        plan = admit_allowed(document, door, others)
         job = plan.job
         spec = parse_trigger(
             {"type": "trial", "parameters": data.get("values"), "nodes": None if nodes == "all" else nodes}

@@ -2,7 +2,7 @@
 
 from argparse import Namespace
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.runs.triggers import follow_to_end
 from dkronpy.client import Refused
@@ -12,6 +12,8 @@ from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.features.documents.files import FileObject
+
+_FILE_FIELDS: Final = ("kind", "renamed_from")
 
 
 def add_commands_to(group: CommandParser) -> None:
@@ -27,16 +29,26 @@ def add_commands_to(group: CommandParser) -> None:
 
 
 def try_job(context: CommandContext, arguments: Namespace) -> int:
+    from dkronpy.client.short_form import has_parent
     from dkronpy.features.documents.files import locate_problem, read_files
 
-    job = _choose([each for each in read_files(context, [arguments.file]) if each.written], arguments)
-    fields = {field: value for field, value in job.value.items() if field not in ("kind", "renamed_from")}
+    jobs = [each for each in read_files(context, [arguments.file]) if each.written]
+    job = _choose(jobs, arguments)
+    sent = [job]
+    for child in sent:  # Its parents decide where it runs, and the stored ones may be out of date.
+        sent += [each for each in jobs if each not in sent and has_parent(child.value, str(each.value.get("name")))]
+    fields, *parents = ({key: each.value[key] for key in each.value if key not in _FILE_FIELDS} for each in sent)
     try:
-        trial = context.client.try_job(fields, dict(arguments.param))
+        trial = context.client.try_job(fields | {"with_jobs": parents} if parents else fields, dict(arguments.param))
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        problems = [locate_problem(f"jobs.0.{field}", message, [job]) for field, message in error.errors]
+        problems = [
+            locate_problem(field.removeprefix("with_"), message, sent[1:])
+            if field.startswith("with_jobs.")
+            else locate_problem(f"jobs.0.{field}", message, sent)
+            for field, message in error.errors
+        ]
         raise UsageError("the job was not tried: it has errors", problems) from error
     for warning in trial["warnings"]:
         context.warn(f"warning: {locate_problem(f'jobs.0.{warning["field"]}', warning['message'], [job])}")

@@ -11,7 +11,7 @@ from dkronpy.client import Client, Refused
 from dkronpy.core.model.job import tried_definition
 from dkronpy.features.migration.importer.imported_job import ImportedJob
 from dkronpy.features.migration.importer.plan import execute_import, plan_import
-from tests.integration.api.conftest import NOW, create
+from tests.integration.api.conftest import NOW, create, problem
 
 ROUTES = {
     "apply": ("POST", "/v1/apply", {}),
@@ -175,6 +175,15 @@ async def test_a_patch_takes_the_short_form(api):
     patched = await send(api, "patch", {"name": "a", "command": "date | wc", "cwd": None, "env": {"B": 2}})
     assert patched["executor_config"] == {"command": "date | wc", "shell": "true", "env": '{"A":"1","B":"2"}'}
     assert patched["schedule"] == "@every 10s"
+
+
+async def test_a_trial_follows_the_parents_that_come_with_it(node, api):
+    parent = {"name": "parent", "command": "date", "tags": {"role": "db"}}
+    response = await api.post(
+        "/v1/trials", json={"name": "a", "command": "a", "depends_on": "parent", "with_jobs": [parent]}
+    )
+    assert "no node has the tag role=db" in await problem(response, 409)
+    assert node.mirror.definitions["parent"].tags == {"node": "node1"}
 
 
 async def test_a_patch_of_one_header_leaves_the_others(api):

@@ -1,4 +1,4 @@
-"""What `dkron apply` says about the meaning of a file, and what `dkron job edit --set` leaves alone."""
+"""What `dkron apply` says about the meaning of a file, and that `job try` and `job edit` keep to it."""
 
 from tests.unit.cli.jobs import test_apply
 
@@ -25,6 +25,13 @@ def test_a_text_that_is_stored_differently_is_named_once(client, apply):
     job = "{name: a, command: date, env: {PATH: '$PATH:/opt/bin'}}"
     assert "a: each run fills in PATH in its env" in apply(job).err
     assert "fills in" not in apply(job).err
+
+
+def test_a_step_is_tried_where_its_file_puts_it(client, dkron, tmp_path):
+    (file := tmp_path / "dump.yml").write_text(CHAIN)
+    assert "no node has the tag role=db" in dkron("job", "try", str(file), "tell").err
+    file.write_text(CHAIN.replace("{role: db}", "[1]"))
+    assert "line 4: dump-write: tags" in dkron("job", "try", str(file), "tell").err
 
 
 def test_a_setting_changes_one_header(client, apply, dkron):
