@@ -208,10 +208,11 @@ async def api_node(
     history: History | None = None,
     archive: Archive | None = None,
     features: bool = True,
+    renames: bool = True,
     **settings: Any,
 ) -> AsyncGenerator[ApiNode]:
     """Run a node with this store and history, in memory by default, and these `settings`. `archive` receives its
-    audit entries. Without `features`, it has only the core's routes."""
+    audit entries. Without `features`, it has only the core's routes. Without `renames`, it leaves those to a leader."""
     kept = store or MemoryStore()
     ended = history or MemoryHistory()
     await kept.open()
@@ -273,7 +274,8 @@ async def api_node(
         _connect(node, host)
     # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
     running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]
-    running.append(asyncio.create_task(_carry_out_renames(node)))
+    if renames:
+        running.append(asyncio.create_task(_carry_out_renames(node)))
     await mirror.loaded.wait()
     api_hooks = [hooks for feature in built for hooks in feature.api_hooks]
     node.app = create_application(services, JobJsonCache(mirror, now), api_hooks, [feature.routes for feature in built])

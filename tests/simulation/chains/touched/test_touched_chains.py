@@ -1,0 +1,25 @@
+"""Drawn chains that users touch while they run. `report.py` counts the findings by law, and tells a seed's story."""
+
+import pytest
+
+from tests.conftest import seeds
+from tests.simulation.chains.touched.laws import check
+from tests.simulation.chains.touched.users import play
+
+
+@pytest.mark.xfail(
+    strict=True,
+    raises=pytest.fail.Exception,
+    reason="a chain's run has no record, so it follows the steps as they are now, and readers guess its outcome",
+)
+@pytest.mark.timeout(900)
+def test_a_chain_keeps_its_laws_whatever_users_do() -> None:
+    if findings := {seed: found for seed in {*range(5), *seeds(10, full=300)} if (found := check(play(seed)))}:
+        pytest.fail(f"findings by seed: {findings}")
+
+
+@pytest.mark.parametrize("seed", seeds(2, full=50))
+def test_a_chain_whose_file_stays_keeps_its_laws_despite_kills_and_failovers(seed: int) -> None:
+    story = play(seed, ["kill", "kill_step", "fail_over"])
+    assert len(story.ledger) >= 5
+    assert check(story) == [], story.tell()
