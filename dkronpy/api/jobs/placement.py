@@ -11,7 +11,7 @@ from dkronpy.core.model.nodes.home import runs_anywhere
 from dkronpy.core.model.nodes.member import Member, has_zero_count, strip_tag_count
 from dkronpy.core.model.runs.explanation import describe_obstacle
 from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb
-from dkronpy.core.planner.placement.targeting import CandidateNodes, MatchingNodes, expected_members
+from dkronpy.core.planner.placement.targeting import CandidateNodes, MatchingNodes, expected_members, withholds_secrets
 from dkronpy.core.planner.run import MAX_EXECUTIONS_PER_RUN
 from dkronpy.util.plain_text import join_names
 
@@ -110,6 +110,9 @@ def node_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
 
     def warnings(job: Job) -> list[tuple[str, str]]:
         nonlocal candidates
+        if withholds_secrets(job) and any(member.dials_out for member in services.cluster.members()):
+            fix = "Choose its nodes with tags, or write intended: [every_node] to send it there"
+            return [("tags", f"the job has secrets and no tags, so it doesn't run on agents that dial out. {fix}")]
         names = [name for name in job.concurrency_groups if not (name in groups and groups[name].value.per_node)]
         if not names or job.rollout or "concurrency_groups" in job.intended:
             return refusals(job)

@@ -28,3 +28,8 @@ class Home(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 def runs_anywhere(job: Job) -> bool:
     """Return whether the job runs on one node, and says nothing about which."""
     return job.every_node is False and not (job.tags or job.same_node or job.is_external)
+
+
+def is_untagged(job: Job) -> bool:
+    """Return whether the job runs on every node that has its executor, without saying that this is intended."""
+    return job.every_node is None and not (job.tags or job.is_external or "every_node" in job.intended)

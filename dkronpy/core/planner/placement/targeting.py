@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
+from dkronpy.core.model.auth.credentials import find_job_secrets
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.home import runs_anywhere
+from dkronpy.core.model.nodes.home import is_untagged, runs_anywhere
 from dkronpy.core.model.nodes.member import (
     CONNECTION_TAG,
     Member,
@@ -18,6 +19,7 @@ from dkronpy.core.model.nodes.member import (
 )
 from dkronpy.core.model.runs.execution import NodeFilter
 from dkronpy.core.options.executors import BUILT_IN_EXECUTORS, needs_this_release
+from dkronpy.core.options.hidden_options import hidden_executor_options
 from dkronpy.core.options.script import find_file_option
 
 MAX_CACHED_MATCHES: Final = 10_000
@@ -63,10 +65,17 @@ def capable_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
 
 def _intended_members(job: Job, members: Iterable[Member]) -> Iterable[Member]:
     """A job takes its secrets to its node, so only its tags or `every_node` send it to an agent that dials out."""
-    if not runs_anywhere(job):
+    if not (runs_anywhere(job) or withholds_secrets(job)):
         return members
     trusted = (node for node in members if CONNECTION_TAG not in node.tags)
     return (node for node in trusted if node.foreign_home is None or not node.foreign_home.keeps(job))
+
+
+def withholds_secrets(job: Job) -> bool:
+    """Whether the job has secrets, and only runs on every node because Dkron would."""
+    return is_untagged(job) and bool(
+        find_job_secrets(job) or hidden_executor_options(job.executor, job.executor_config)
+    )
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
@@ -142,6 +151,7 @@ class CandidateNodes:
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
         self._limited = [member for member in members if member.limits is not None or member.is_outdated]
+        self._has_diallers = any(member.dials_out for member in members)
         self._home = next(filter(None, (member.foreign_home for member in members)), None)
         self._options = sorted({option for node in members if node.limits for option in node.limits.checked_options})
         self._cache: dict[tuple[object, ...], MatchingNodes] = {}
@@ -165,6 +175,7 @@ class CandidateNodes:
         key: tuple[object, ...] = tuple(job.tags.items())
         if not key:
             key = job.every_node, job.same_node, self._home is not None and self._home.keeps(job)
+            key += (self._has_diallers and withholds_secrets(job),)
         if self._limited:
             config = job.executor_config
             key += (job.executor, find_file_option(config), needs_this_release(job.executor, config))

@@ -18,7 +18,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.cluster.join_command import nodes_of
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.nodes.home import runs_anywhere
+from dkronpy.core.model.nodes.home import is_untagged, runs_anywhere
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import (
     CHOICE,
@@ -122,7 +122,7 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         home = find_home(self._mirror, nodes)
         growth = self._mirror.get(SINGLE_NODE_JOBS, None)
         record = model.SingleNodeJobs() if growth is None else growth.value
-        is_multiplied = model.is_untagged if is_single else record.is_undecided
+        is_multiplied = is_untagged if is_single else record.is_undecided
         jobs = (job.value for job in self._context.job_json.jobs())
         return [job for job in jobs if is_multiplied(job) or (home is not None and home.keeps(job))]
 
@@ -137,7 +137,7 @@ class UntaggedRoutes(ContextResource, tag="cluster"):
         """Give these tags to the `named` jobs, or else to all undecided jobs."""
         nodes = nodes_of(self._cluster)
         jobs = [self._context.require_job(name).value for name in dict.fromkeys(named)] or self._undecided_jobs()
-        untagged = cooperatively(job for job in jobs if model.is_untagged(job) or runs_anywhere(job))
+        untagged = cooperatively(job for job in jobs if is_untagged(job) or runs_anywhere(job))
         described = [self._describe(job, model.explain_untaggable(job, nodes)) async for job in untagged]
         names = [job.name for job in described if not job.obstacle]
         changed: list[str] = []

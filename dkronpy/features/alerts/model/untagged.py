@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.home import is_untagged
 from dkronpy.core.model.nodes.member import Member, MemberStatus
 from dkronpy.core.values.units import TimeNs
 
@@ -28,11 +29,6 @@ class SingleNodeJobs(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def is_undecided(self, job: Job) -> bool:
         """Return whether the job is an untagged one from the single-node time, for which no user has chosen."""
         return self.accepted < job.created <= self.alone and is_untagged(job)
-
-
-def is_untagged(job: Job) -> bool:
-    """Return whether the job runs on every node that has its executor, without saying that this is intended."""
-    return job.every_node is None and not (job.tags or job.is_external or "every_node" in job.intended)
 
 
 def is_single_node(nodes: Iterable[Member]) -> bool:

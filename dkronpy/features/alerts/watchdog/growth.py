@@ -10,11 +10,12 @@ from dkronpy.cluster.config import Backend
 from dkronpy.cluster.gossip.files import GossipFiles
 from dkronpy.core.model.faults import Fault
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.nodes.home import is_untagged
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import SINGLE_NODE_JOBS
 from dkronpy.features.alerts.model import untagged
-from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM, SingleNodeJobs, is_single_node, is_untagged
+from dkronpy.features.alerts.model.untagged import UNTAGGED_ALARM, SingleNodeJobs, is_single_node
 from dkronpy.features.alerts.store.alarms import AlarmWriter
 from dkronpy.features.alerts.watchdog.alarms import try_write
 from dkronpy.features.alerts.watchdog.cluster_faults import MAX_LISTED_DUPLICATE_JOBS

@@ -63,6 +63,15 @@ async def test_only_tags_or_every_node_send_a_job_to_an_agent_that_dials_out(wor
     assert world.where() == {"dump": ["n1"], "all": ["n1", "shop"], "till": ["shop"]}
 
 
+async def test_a_job_from_dkron_only_takes_secrets_to_an_agent_that_dials_out_if_it_says_so(world: World) -> None:
+    config = {"command": "x", "env": "PW={{secret: db}}"}
+    await world.create("plain", every_node=None)
+    await world.create("dump", every_node=None, executor_config=config)
+    await world.create("meant", every_node=None, executor_config=config, intended=("every_node",))
+    await world.have(FIRST, SHOP)
+    assert world.where() == {"plain": ["n1", "shop"], "dump": ["n1"], "meant": ["n1", "shop"]}
+
+
 async def test_a_job_stays_until_somebody_chooses(world: World) -> None:
     await world.have(FIRST, SHOP)
     created = await world.create("backup")
