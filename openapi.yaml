@@ -5119,7 +5119,8 @@ paths:
                   maxProperties: 100
                   additionalProperties: {type: string, maxLength: 1000}
                   nullable: true
-                  description: The environment of every run. Variables of the job or the trigger override it.
+                  description: The environment of every run. Variables of the job or the trigger override it. A variable that a job uses
+                    can't be removed.
                 timezone: {type: string, maxLength: 1000, nullable: true, description: 'The IANA name of the time zone of jobs that name
                     none, from the next second on. Without it, the zone stays. With it, `env` stays if it is left out.'}
       responses:
@@ -5132,6 +5133,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
+        '409': {$ref: '#/components/responses/Conflict'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '421': {$ref: '#/components/responses/Misdirected'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -6531,7 +6533,8 @@ components:
           items: {$ref: '#/components/schemas/ScheduleEntry'}
           maxItems: 20
           nullable: true
-          description: Additional schedules. If several fire at the same instant, the job runs once with all their variables.
+          description: Additional schedules. If several fire at the same instant, the job runs once with all their variables. If they give
+            a variable different values, each of those gets a run of its own.
         spread: {type: string, nullable: true, description: Delays every fire by a fixed time of up to this duration. The delay is derived
             from the job's name., x-default: 0s}
         calendars:
@@ -6774,7 +6777,8 @@ components:
                 nullable: true
                 description: The type against which values are checked when a run is triggered.
                 x-default: string
-              default: {description: The value if the trigger gives none. It is required if the job also runs on a schedule or after parents.}
+              default: {description: 'The value if the run gets none. `""` makes a parameter of any type optional. `today` and `yesterday`
+                  count from the run''s `SCHEDULE_DATE`. A default is required for runs after parents, and for schedules that set no value.'}
               choices:
                 type: array
                 items: {}
@@ -6815,7 +6819,8 @@ components:
           items: {$ref: '#/components/schemas/ScheduleEntry'}
           maxItems: 20
           nullable: true
-          description: Additional schedules. If several fire at the same instant, the job runs once with all their variables.
+          description: Additional schedules. If several fire at the same instant, the job runs once with all their variables. If they give
+            a variable different values, each of those gets a run of its own.
         spread: {type: string, nullable: true, description: Delays every fire by a fixed time of up to this duration. The delay is derived
             from the job's name., x-default: 0s}
         calendars:
@@ -7058,7 +7063,8 @@ components:
                 nullable: true
                 description: The type against which values are checked when a run is triggered.
                 x-default: string
-              default: {description: The value if the trigger gives none. It is required if the job also runs on a schedule or after parents.}
+              default: {description: 'The value if the run gets none. `""` makes a parameter of any type optional. `today` and `yesterday`
+                  count from the run''s `SCHEDULE_DATE`. A default is required for runs after parents, and for schedules that set no value.'}
               choices:
                 type: array
                 items: {}
@@ -9025,13 +9031,17 @@ components:
     DeletedJob:
       type: object
       description: A deleted job, which can be brought back until it expires.
-      required: [name, chain, deleted_at, deleted_by, expires_at]
+      required: [name, chain, deleted_at, deleted_by, expires_at, uses]
       properties:
         name: {type: string}
         chain: {type: string, description: 'The chain of which it was a step, if any.'}
         deleted_at: {type: string, format: date-time}
         deleted_by: {type: string}
         expires_at: {type: string, format: date-time}
+        uses:
+          type: array
+          items: {type: string}
+          description: What must exist for it to be brought back, such as `secret db` or `variable CACHE`.
     Difference:
       type: object
       description: The values of a field before and after a change.

@@ -501,6 +501,8 @@ class DeletedJob(TypedDict):
     deleted_at: str
     deleted_by: str
     expires_at: str
+    uses: list[str]
+    """What must exist for it to be brought back, such as `secret db` or `variable CACHE`."""
 
 
 class Drill(TypedDict):
@@ -1595,7 +1597,8 @@ class JobInput(TypedDict, total=False):
     schedule: str | datetime
     """A schedule as text. For a one-time job, a `datetime` or "now"."""
     schedules: Sequence[Any]
-    """Additional schedules. If several fire at the same instant, the job runs once with all their variables."""
+    """Additional schedules. If several fire at the same instant, the job runs once with all their variables. If they
+    give a variable different values, each of those gets a run of its own."""
     spread: str | timedelta
     """Delays every fire by a fixed time of up to this duration. The delay is derived from the job's name."""
     calendars: Sequence[Any]

@@ -353,19 +353,20 @@ class SettingsRoutes(ContextResource, tag="cluster"):
         """The settings of the whole cluster."""
         return self._describe()
 
-    @route("PUT /v1/settings", Permission.ADMIN, errors=[503, 507])
+    @route("PUT /v1/settings", Permission.ADMIN, errors=[409, 503, 507])
     async def put_settings(self, request: Request, body: _SettingsBody) -> ClusterSettingsSchema:
         """Replace the settings of the whole cluster. They apply to all executions that start from now on.
 
-        env: The environment of every run. Variables of the job or the trigger override it.
+        env: The environment of every run. Variables of the job or the trigger override it. A variable that a job uses
+            can't be removed.
         timezone: The IANA name of the time zone of jobs that name none, from the next second on. Without it, the zone
             stays. With it, `env` stays if it is left out.
         200: The settings, as changed."""
         spec = parse_settings(body)
-        if spec.timezone:
-            await self._catalog.zones.choose(spec.timezone, by=author_of(request))
         if not spec.timezone or ("env" in body and spec.env != self._describe().env):
             await self._catalog.controls.put_settings(spec.env, by=author_of(request))
+        if spec.timezone:
+            await self._catalog.zones.choose(spec.timezone, by=author_of(request))
         return self._describe()
 
     def _describe(self) -> ClusterSettingsSchema:

@@ -34,6 +34,8 @@ class DeletedJobSchema(msgspec.Struct, frozen=True):
     deleted_at: Timestamp
     deleted_by: str
     expires_at: Timestamp
+    uses: list[str]
+    """What must exist for it to be brought back, such as `secret db` or `variable CACHE`."""
 
 
 class _TrashParameters(msgspec.Struct, kw_only=True):
@@ -59,6 +61,10 @@ class TrashRoutes(ContextResource, tag="jobs"):
         for rename in self._mirror.past_renames:  # Its parents may have new names.
             if rename.at > record.since and rename.old != name:
                 job = rename.job(job)
+        for variable in record.variables:
+            if not (self._mirror.settings and variable in self._mirror.settings.value.env):
+                fix = f"set it with dkron settings set --env {variable}=VALUE"
+                raise HttpError(409, f"job {name!r} can't be brought back: it uses the variable {variable}: {fix}")
         try:
             job = admit_allowed(job, door_of(self._context, request, Dialect.BACKUP)).job
         except SpecError as error:
@@ -93,5 +99,10 @@ class TrashRoutes(ContextResource, tag="jobs"):
 
 def _describe(record: DeletedJob) -> DeletedJobSchema:
     return DeletedJobSchema(
-        record.job.name, record.job.chain, format_rfc3339(record.since), record.by, format_rfc3339(record.expires)
+        record.job.name,
+        record.job.chain,
+        format_rfc3339(record.since),
+        record.by,
+        format_rfc3339(record.expires),
+        record.uses,
     )

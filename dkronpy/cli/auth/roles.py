@@ -8,6 +8,7 @@ from dkronpy.console.context import CommandContext, CommandError
 from dkronpy.console.output import Column, Detail, Listing, format_pairs
 from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable
 from dkronpy.console.terminal import format_time
+from dkronpy.console.trash import warn_of_deleted_users
 
 if TYPE_CHECKING:
     from dkronpy.client import Role
@@ -151,3 +152,4 @@ def _has_role(context: CommandContext, name: str) -> bool:
 
 def delete_role(context: CommandContext, arguments: Namespace) -> None:
     context.output.print_result(context.client.delete_role(arguments.role), f"Deleted role {arguments.role}.")
+    warn_of_deleted_users(context, "role", arguments.role)

@@ -7,6 +7,7 @@ from dkronpy.console.context import CommandContext
 from dkronpy.console.files import refuse_unread_files
 from dkronpy.console.output import Column, Listing
 from dkronpy.console.parser import CommandParser, add_pairs, add_repeatable
+from dkronpy.console.trash import warn_of_deleted_users
 
 if TYPE_CHECKING:
     from dkronpy.client import ClusterSettings
@@ -25,7 +26,7 @@ def add_commands(commands: CommandParser) -> None:
         "dkron settings set --timezone Europe/Berlin",
     ]
     add_pairs(change, "--env", "set a variable", "NAME=VALUE")
-    add_repeatable(change, "--unset", "NAME", "remove a variable", default=[])
+    add_repeatable(change, "--unset", "NAME", "remove a variable that no job uses", default=[])
     change.add_argument("--timezone", metavar="ZONE", default="", help="the default IANA time zone of jobs")
 
 
@@ -43,6 +44,8 @@ def set_settings(context: CommandContext, arguments: Namespace) -> None:
         context.warn(f"warning: --unset: there is no variable {' or '.join(unknown)}")
     env = {name: value for name, value in old.items() if name not in arguments.unset} | dict(arguments.env)
     _print_settings(context, context.client.put_settings(env, timezone=arguments.timezone))
+    for name in old.keys() - env.keys():
+        warn_of_deleted_users(context, "variable", name)
 
 
 def _print_settings(context: CommandContext, settings: ClusterSettings) -> None:

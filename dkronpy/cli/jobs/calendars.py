@@ -9,6 +9,7 @@ from dkronpy.console.files import display_name, read_input_file
 from dkronpy.console.output import Column, Detail, Listing
 from dkronpy.console.parser import CommandParser, add_repeatable
 from dkronpy.console.terminal import format_blackout
+from dkronpy.console.trash import warn_of_deleted_users
 from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:
@@ -102,6 +103,7 @@ def set_calendar(context: CommandContext, arguments: Namespace) -> None:
 def delete_calendar(context: CommandContext, arguments: Namespace) -> None:
     deleted = context.client.delete_calendar(arguments.calendar)
     context.output.print_result(deleted, f"Deleted calendar {arguments.calendar}.")
+    warn_of_deleted_users(context, "calendar", arguments.calendar)
 
 
 def _read_icalendar(file: str) -> str:

@@ -7,6 +7,7 @@ from dkronpy.client import NotFound
 from dkronpy.console.context import CommandContext
 from dkronpy.console.output import Column, Listing
 from dkronpy.console.parser import CommandParser
+from dkronpy.console.trash import warn_of_deleted_users
 from dkronpy.util.plain_text import pluralize
 
 if TYPE_CHECKING:
@@ -70,6 +71,7 @@ def define_group(context: CommandContext, arguments: Namespace) -> None:
 def undefine_group(context: CommandContext, arguments: Namespace) -> None:
     group = context.client.undefine_group(arguments.group, take=arguments.detach)
     context.output.print_result(group, f"Deleted group {arguments.group}.")
+    warn_of_deleted_users(context, "group", arguments.group)
 
 
 def _format_jobs(uses: list[GroupUse], count: int) -> str:

@@ -8,6 +8,7 @@ from dkronpy.console.files import read_input_file
 from dkronpy.console.output import Column, Listing
 from dkronpy.console.parser import CommandParser
 from dkronpy.console.terminal import format_time
+from dkronpy.console.trash import warn_of_deleted_users
 
 _HELP_DETAILS = """\
 The value is read from standard input, or from a prompt in a terminal. One
@@ -71,3 +72,4 @@ def _read_value(name: str) -> str:
 
 def delete_secret(context: CommandContext, arguments: Namespace) -> None:
     context.output.print_result(context.client.delete_secret(arguments.secret), f"Deleted secret {arguments.secret}.")
+    warn_of_deleted_users(context, "secret", arguments.secret)

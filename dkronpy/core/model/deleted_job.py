@@ -10,6 +10,7 @@ import msgspec
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.references import find_references
 from dkronpy.core.values.units import DAY, TimeNs
 
 TRASH_RETENTION_NS: Final = 7 * DAY
@@ -33,6 +34,19 @@ class DeletedJob(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether it can't be brought back any more, and the leader is to delete what is left."""
     undeleted: TimeNs = 0
     """If it was brought back, the `created` of the new job, to which the leader is to move the runs and edits."""
+    variables: tuple[str, ...] = ()
+    """The cluster's variables that it used. Once one is gone, its `$NAME` looks like any of the node's."""
+
+    @property
+    def uses(self) -> list[str]:
+        """What must exist for the job to be brought back, such as `secret db`."""
+        named = [
+            *(reference for reference in find_references(self.job) if reference.name),
+            *(("group", name) for name in self.job.concurrency_groups),
+            *(("variable", name) for name in self.variables),
+            *([("role", self.job.approval.role)] if self.job.approval else []),
+        ]
+        return sorted(map(" ".join, named))
 
     @property
     def expires(self) -> TimeNs:

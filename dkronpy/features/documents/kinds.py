@@ -120,8 +120,7 @@ def plan_change(client: Client | None, document: FileDocument, channels: Collect
         raise ValueError(f"{kind}/{name}: {error}") from error
     plan = PlannedChange(kind, name, written, _to_document(record), old, get_defaults(handler.record), conditions)
     if isinstance(record, ClusterSettingsSpec) and old is not None:
-        # Settings without a time zone keep the current one.
-        plan.new["timezone"] = record.timezone or old["timezone"]
+        plan.new = {"env": old["env"] | record.env, "timezone": record.timezone or old["timezone"]}
     if isinstance(record, Calendar) and record.icalendar:
         plan.document["icalendar"] = record.icalendar  # validation has shortened a long text
         _, warnings = summarize_events(record, time.time_ns())
@@ -222,7 +221,9 @@ def _write_group(client: Client, name: str, new: Json, *, etag: str = "", create
 
 
 def _write_settings(client: Client, _name: str, new: Json, **_conditions: object) -> None:
-    client.put_settings(new.get("env") or {}, timezone=new.get("timezone") or "")
+    """Other files may set other variables. They are read again, because one may have been written since the plan."""
+    spec = parse_document(ClusterSettingsSpec, new)
+    client.put_settings(client.settings()["env"] | spec.env, timezone=spec.timezone)
 
 
 HANDLERS_BY_KIND: Final[dict[str, _KindHandler]] = {

@@ -799,8 +799,9 @@ def test_settings(dkron: Dkron, server: FakeServer) -> None:
     server.on("PUT", "/v1/settings", held)
     assert dkron("settings", "show").out == "name\tvalue\nA\t1\nB\t2\n"
     assert json.loads(dkron("settings", "show", "--format", "json").out) == held
+    server.on("GET", "/v1/deleted-jobs", [])
     assert dkron("settings", "set", "--env", "C=x=y", "--env", "A=3", "--unset", "B").code == 0
-    assert server.requests[-1].body == {"env": {"A": "3", "C": "x=y"}}
+    assert server.seen("PUT")[-1].body == {"env": {"A": "3", "C": "x=y"}}
     assert dkron("settings", "set", "--env", "C").code == 2
 
 

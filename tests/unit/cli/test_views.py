@@ -295,6 +295,7 @@ def test_calendars(dkron: Dkron, server: FakeServer, tmp_path: Path) -> None:
     shown = dkron("calendar", "show", "company", "--format", "pretty").out
     assert "Holiday dates  2 days, 2026-01-01 to 2026-01-06" in shown
     assert "Blackouts      0 22 * * FRI for 8h" in shown
+    server.on("GET", "/v1/deleted-jobs", [])
     assert dkron("calendar", "delete", "company").out == "Deleted calendar company.\n"
 
     def put(request: Request) -> dict[str, Any]:

@@ -34,7 +34,7 @@ _HIDDEN_WARNING: Final = "stands for a value that only the server has: use dkron
 
 
 def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) -> ExitCode:
-    documents = read_files(context, names, strict=strict)
+    documents = read_files(context, names, strict=strict, offline=True)
     if any(isinstance(each.value, dict) and needs_plugins(each.value) for each in documents):
         load_plugins()
     problems: list[str] = []

@@ -23,6 +23,7 @@ from dkronpy.console.parser import (
     parse_pair,
 )
 from dkronpy.console.terminal import format_blackout, format_escalation, format_time
+from dkronpy.console.trash import warn_of_deleted_users
 from dkronpy.features.alerts.commands.silences import add_silence_commands
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 
@@ -363,6 +364,7 @@ def _read_pairs(input: ChannelInput, given: list[str]) -> dict[str, str]:
 def delete_channel(context: CommandContext, arguments: Namespace) -> None:
     deleted = context.client.delete_channel(arguments.channel)
     context.output.print_result(deleted, f"Deleted channel {arguments.channel}.")
+    warn_of_deleted_users(context, "channel", arguments.channel)
 
 
 def test_channel(context: CommandContext, arguments: Namespace) -> None:

@@ -9,6 +9,7 @@ import msgspec
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.core.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause
+from dkronpy.core.model.used_variables import find_used_variables
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.differences import FieldValues, conceal_values
 from dkronpy.core.values.units import DAY, TimeNs
@@ -48,12 +49,19 @@ class ControlWriter(Writer):
         return pause or Pause(0, 0)
 
     async def put_settings(self, env: dict[str, str], *, by: str) -> ClusterSettings:
-        """Replace the settings of the whole cluster."""
+        """Replace the settings of the whole cluster. Raises HasDependentsError if jobs use a variable that is gone."""
+
+        def make(old: ClusterSettings | None) -> ClusterSettings:
+            removed = old.env.keys() - env.keys() if old else ()
+            jobs = self._mirror.definitions.values() if removed else ()
+            if used := {job.name: names for job in jobs if (names := find_used_variables(job, removed))}:
+                name = min(names[0] for names in used.values())
+                users = join_names(sorted(job for job, names in used.items() if name in names))
+                raise HasDependentsError(f"env.{name}", f"jobs use the variable {name}: {users}; change them first")
+            return old if old and old.env == env else ClusterSettings(env, self._now(), by)
+
         _, settings = await self._update(
-            self._keys.settings,
-            None,
-            lambda old: old if old and old.env == env else ClusterSettings(env, self._now(), by),
-            lambda old, _: self._audit_env_change({} if old is None else old.env, env, by),
+            self._keys.settings, None, make, lambda old, _: self._audit_env_change(old.env if old else {}, env, by)
         )
         return settings
 

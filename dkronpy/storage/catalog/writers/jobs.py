@@ -17,6 +17,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.model.runs.statistics import RunStatistics
+from dkronpy.core.model.used_variables import find_used_variables
 from dkronpy.core.planner.results.counters import restore_counters
 from dkronpy.core.planner.state.rename import RenameStage
 from dkronpy.core.planner.timing.backlog import first_fire_between
@@ -297,7 +298,8 @@ class JobRecordWriter(Writer):
             if earlier is not None:
                 counters = restore_counters(counters, self._mirror.trash[earlier].value.counters)
             guards.append(guard_unchanged(keys.trash(*id), self._mirror.trash.get(id)))
-            record = DeletedJob(current.value, counters, since, by, is_purged=not to_trash)
+            used = find_used_variables(current.value, self._mirror.settings.value.env if self._mirror.settings else ())
+            record = DeletedJob(current.value, counters, since, by, is_purged=not to_trash, variables=tuple(used))
             operations.append(Put(keys.trash(*id), encode(record)))
         # Each kind of record declares what happens to it when its job is deleted.
         return guards, operations, plan_cascade(self._mirror, name, self._mirror.jobs, attrgetter("job"))
