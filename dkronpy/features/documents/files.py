@@ -4,7 +4,7 @@ import functools
 import json
 import os
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 import msgspec
@@ -224,6 +224,27 @@ def split_documents(
                 problems.extend(f"{document.locate()}: {line}" for line in str(error).splitlines())
         places.setdefault((kind, str(name)), document)
     return jobs, plans
+
+
+def locate_problems(problems: Iterable[tuple[str, str]], jobs: Sequence[FileObject]) -> list[str]:
+    """Like `locate_problem`, but name a mistake only once that several jobs inherit from their chain or `defaults`."""
+    from dkronpy.client.short_form import find_written
+
+    lines: dict[tuple[object, ...], str] = {}
+    for field, message in problems:
+        origin: tuple[object, ...] = (field,)
+        match = JOB_INDEX_PATTERN.match(field)
+        if match is not None and (written := jobs[int(match[1])].written) is not None:
+            name, *keys = field[match.end() :].split(".")
+            parameters: Any = written.fields.get("parameters")
+            if name == "parameters" and keys and keys[0].isdecimal() and isinstance(parameters, list):
+                # Each step has a copy of its chain's parameters, at a position of its own.
+                origin = written.chain or match[1], repr(cast("list[object]", parameters)[int(keys[0])]), *keys[1:]
+            else:
+                origin = jobs[int(match[1])].source, *find_written(written.parts, field[match.end() :])
+        if (*origin, message) not in lines:
+            lines[*origin, message] = locate_problem(field, message, jobs)
+    return [*lines.values()]
 
 
 def locate_problem(field: str, message: str, jobs: Sequence[FileObject]) -> str:

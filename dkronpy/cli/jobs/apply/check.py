@@ -16,7 +16,7 @@ from dkronpy.executors import found
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.model.channel_secrets import find_omitted_secrets, with_secrets
 from dkronpy.features.documents.files import (
-    locate_problem,
+    locate_problems,
     locate_warnings,
     note_manual_jobs,
     read_files,
@@ -42,8 +42,8 @@ def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) 
     problems += [f"{plan.location}: {plan.kind}/{plan.name}: {text}" for plan in plans if (text := _find_error(plan))]
     warnings = locate_warnings(plans)
     job_errors, job_warnings = _check_jobs([job.value for job in jobs], strict=strict)
-    problems += [locate_problem(*error, jobs) for error in job_errors]
-    warnings += [locate_problem(*warning, jobs) for warning in job_warnings]
+    problems += locate_problems(job_errors, jobs)
+    warnings += locate_problems(job_warnings, jobs)
     if problems or (strict and warnings):
         raise UsageError("the files have errors", problems + warnings if strict else problems)
     for warning in warnings:

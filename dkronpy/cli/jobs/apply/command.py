@@ -19,7 +19,7 @@ from dkronpy.features.documents.files import (
     JOB_INDEX_PATTERN,
     FileObject,
     find_former_steps,
-    locate_problem,
+    locate_problems,
     locate_warnings,
     note_manual_jobs,
     read_files,
@@ -234,7 +234,7 @@ def _send_jobs(
                     progress.update(len(jobs))
                 rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **options, **pending_objects)
     except InvalidJobError as error:
-        problems += [locate_problem(_OPTIONS_BY_FIELD.get(field, field), text, jobs) for field, text in error.errors]
+        problems += locate_problems([(_OPTIONS_BY_FIELD.get(field, field), text) for field, text in error.errors], jobs)
     if problems:
         outcome = "nothing was written" if dry_run or not plans else "no job was written"
         raise UsageError(f"{outcome}: the files have errors{' or warnings' if options['strict'] else ''}", problems)

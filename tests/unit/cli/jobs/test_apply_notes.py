@@ -1,5 +1,9 @@
 """What `dkron apply` says about the meaning of a file, and that `job try` and `job edit` keep to it."""
 
+import re
+
+import pytest
+
 from tests.unit.cli.jobs import test_apply
 
 client, apply = test_apply.client, test_apply.apply
@@ -25,6 +29,16 @@ def test_a_text_that_is_stored_differently_is_named_once(client, apply):
     job = "{name: a, command: date, env: {PATH: '$PATH:/opt/bin'}}"
     assert "a: each run fills in PATH in its env" in apply(job).err
     assert "fills in" not in apply(job).err
+
+
+@pytest.mark.parametrize("flag", ["--check", "--dry-run"])
+def test_a_mistake_in_a_field_of_a_chain_is_reported_once_at_its_line(client, apply, flag):
+    text = CHAIN.replace("steps:", "retries: many\nparameters: [{name: A, type: nope}]\nsteps:")
+    text = text.replace("tidy,", "tidy, parameters: [{name: B, default: 1}], priority: x,").replace(
+        "tell,", "tell, priority: x,"
+    )
+    found = re.findall(r"line (\d+): \S+ (\w+)", apply(text, flag).err)
+    assert found == [("2", "retries"), ("3", "parameters"), ("7", "priority"), ("8", "priority")]
 
 
 def test_a_step_is_tried_where_its_file_puts_it(client, dkron, tmp_path):
