@@ -75,7 +75,7 @@ def test_reports_are_recorded_once_while_leaders_are_killed(make_cluster: Callab
     created = parse_rfc3339(cluster.any().call("POST", "/v1/jobs", job)["created_at"]) // SECOND
     host, kills, begun = Host(cluster, rng), 0, time.time()
     first = fire = created + 2 - created % 2
-    while (passed := time.time() - begun) < LASTS or host.waiting:
+    while (passed := time.time() - begun) < LASTS or host.waiting or kills < 3:
         if time.time() >= fire and passed < LASTS:
             host.run(fire)
             fire += 2
@@ -93,7 +93,6 @@ def test_reports_are_recorded_once_while_leaders_are_killed(make_cluster: Callab
 
     until(lambda: not cluster.any().call("GET", "/v1/busy"), 60, "no run is open")
     assert Counter((run["state"], run["reason"]) for run in found()) == {("success", ""): len(fires)}
-    assert kills >= 3
     assert Counter(str(run["fire_time"]) for run in found()) == Counter(fires.keys())
     for run in found():
         due = fires[str(run["fire_time"])]

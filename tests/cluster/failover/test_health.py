@@ -81,8 +81,9 @@ def test_reads_are_answered_while_the_store_is_down(make_cluster: Callable[..., 
 
 def read_without_store(cluster: Cluster) -> None:
     [server] = cluster.servers
-    shell: dict[str, Any] = {"executor": "shell", "schedule": "@every 1s"}
+    shell: dict[str, Any] = {"executor": "shell", "schedule": "@every 1000h"}
     server.call("POST", "/v1/jobs", {"name": "bad", "executor_config": {"shell": "true", "command": "exit 3"}, **shell})
+    server.call("POST", "/v1/jobs/bad/run")
     ended = until(lambda: [e["id"] for e in server.executions("") if e["state"] == "failed"], 60, "a run has failed")
     told = until(
         lambda: [line for line in server.logged().splitlines() if "job=bad" in line], 60, "the failed run is logged"

@@ -6,20 +6,25 @@ import random
 import time
 from collections import Counter
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from dkronpy.core.values.times import format_rfc3339
 from tests.cluster.failover.conftest import TAGS
 from tests.cluster.failover.judging import AFTER, BEFORE, Fault, kill_leader, pause_leader
 from tests.cluster.failover.own_store.test_faults import machine_killed
 from tests.cluster.failover.test_faults import all_killed, etcd_killed, rolling_restart, stop_leader
 from tests.conftest import FULL, sample
 from tests.support.agents.cluster import LATEST, Cluster, Verdict
-from tests.support.callbacks import Call, callback_job, longest_silence, receiving
+from tests.support.callbacks import (
+    Call,
+    assert_called_or_missed,
+    callback_job,
+    create_for_period,
+    have_all_outcomes,
+    longest_silence,
+    receiving,
+)
 from tests.support.machine import measured
-from tests.support.processes import SECOND
 from tests.support.storage.etcd import Etcd
 from tests.support.waiting import until
 
@@ -40,15 +45,9 @@ FAULTS: dict[str, tuple[Fault, type[Etcd] | None]] = {
 """Each with the outside store, or None if the servers keep their own."""
 
 
-def add_jobs(cluster: Cluster, url: str, fires: range, count: int = JOBS, **fields: object) -> None:
-    period = {"starts_at": format_rfc3339(fires[0] * SECOND), "expires_at": format_rfc3339(fires[-1] * SECOND + 1)}
-
-    def add(number: int) -> None:
-        job = callback_job(f"job{number}", "* * * * * *", url) | period | {"tags": TAGS[number % len(TAGS)]}
-        cluster.any().call("POST", "/v1/jobs", job | fields)
-
-    with ThreadPoolExecutor(8) as pool:
-        list(pool.map(add, range(count)))
+def add_jobs(cluster: Cluster, url: str, fires: range, count: int = JOBS, **fields: object) -> Counter[str]:
+    jobs = [callback_job(f"job{n}", "* * * * * *", url) | {"tags": TAGS[n % len(TAGS)]} | fields for n in range(count)]
+    return create_for_period(lambda job: cluster.any().call("POST", "/v1/jobs", job), jobs, fires)
 
 
 def outcomes(cluster: Cluster) -> Counter[tuple[str, str]]:
@@ -67,19 +66,18 @@ def test_each_call_arrives_once(
     calls: list[Call] = []
     with receiving(calls.append) as url, measured() as machine:
         first = int(time.time()) + 4 + JOBS // 100
-        add_jobs(cluster, url, range(first, first + SECONDS))
-        assert time.time() < first, "the jobs were created too slowly"
+        due = add_jobs(cluster, url, range(first, first + SECONDS))
         time.sleep(max(first + BEFORE + rng.random() - time.time(), 0))
         fault(cluster, rng)
         cluster.start()
-        until(lambda: len(calls) >= JOBS * SECONDS, SECONDS + LATEST, "all calls have arrived")
-        due = Counter({(f"job{number}", "success"): SECONDS for number in range(JOBS)})
-        until(lambda: outcomes(cluster) == due, LATEST, "the history has one success for each fire")
+        until(lambda: len(calls) >= due.total(), SECONDS + LATEST, "all calls have arrived")
+        successes = Counter({(job, "success"): count for job, count in due.items()})
+        until(lambda: outcomes(cluster) == successes, LATEST, "the history has one success for each fire")
         time.sleep(AFTER)  # A call that is sent twice would arrive late.
 
     keys = Counter((call.job, call.header("webhook-id")) for call in calls)
     per_job = Counter(job for job, _ in keys)
-    missed = [(job, SECONDS - per_job[job]) for job, _ in due if per_job[job] != SECONDS]
+    missed = [(job, due[job] - per_job[job]) for job in due | per_job if per_job[job] != due[job]]
     doubled = [(job, count) for (job, _), count in keys.items() if count > 1]
     table[f"{JOBS} calls/s, {name}"] = [Verdict(missed, doubled, len(calls), longest_silence(calls), machine)]
     assert (missed, doubled) == ([], [])
@@ -93,21 +91,12 @@ def test_each_fire_is_called_or_missed_when_the_leader_dies_during_an_overload(
     cluster = make_cluster(agents=1, store=None)
     cluster.start()
     calls: list[Call] = []
-
-    def counters() -> dict[str, tuple[int, int]]:
-        stored = cluster.any().call("GET", "/v1/jobs")
-        return {job["name"]: (job["success_count"], job["missed_count"]) for job in stored}
-
     with receiving(calls.append) as url:
         first = int(time.time()) + jobs // 50
-        add_jobs(cluster, url, range(first, first + seconds), jobs, catchup={"window": "15s"})
-        assert time.time() < first, "the jobs were created too slowly"
-        time.sleep(first + seconds / 2 - time.time())
+        due = add_jobs(cluster, url, range(first, first + seconds), jobs, catchup={"window": "15s"})
+        time.sleep(max(first + seconds / 2 - time.time(), 0))
         machine_killed(cluster, random.Random(1))
         cluster.start()
         time.sleep(max(first + seconds - time.time(), 0))
-        until(lambda: min(map(sum, counters().values())) >= seconds, 120, "each fire has an outcome")
-        counted = counters()
-
-    assert len({call.header("webhook-id") for call in calls}) == len(calls)
-    assert counted == {job: (count, seconds - count) for job, count in Counter(call.job for call in calls).items()}
+        until(lambda: have_all_outcomes(cluster.any().call("GET", "/v1/jobs"), due), 120, "each fire has an outcome")
+    assert_called_or_missed(cluster.any().call("GET", "/v1/jobs"), calls, due)

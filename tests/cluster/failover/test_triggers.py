@@ -51,7 +51,8 @@ def test_triggers_run_once_while_leaders_are_killed(make_cluster: Callable[..., 
     asked: list[str] = []
     unknown: list[str] = []
     kills, begun = 0, time.monotonic()
-    while (passed := time.monotonic() - begun) < LASTS:
+    # A slow machine takes longer to do as much.
+    while (passed := time.monotonic() - begun) < LASTS or kills < 4 or min(len(files), len(asked)) <= 50:
         job = f"job{rng.randrange(JOBS)}"
         name = f"file{len(files)}"
         if drop(triggers, job, name):
@@ -79,8 +80,6 @@ def test_triggers_run_once_while_leaders_are_killed(make_cluster: Callable[..., 
         return Counter(execution["trigger_type"] for execution in found)
 
     runs = assert_soon(ended, 120, "every run has ended and none was lost")
-    assert kills >= 4
-    assert min(len(files), len(asked)) > 50
     assert {name: runs[name] for name in (*files, *asked)} == dict.fromkeys((*files, *asked), 1)
     assert all(runs[name] <= 1 for name in unknown)
     assert Counter(cluster.witness.read_text().split()) == runs

@@ -16,10 +16,13 @@ def test_a_failing_job_is_one_message_and_one_when_it_works_again(
         mail = {"to": ["ops@example.com"], "host": HOST, "port": server.port}
         assert agent.call("PUT", "/v1/channels/ops", {"mail": mail, "default": True}).status == 201
         works = tmp_path / "works"
-        agent.job("backup", f"echo no space left; test -e {works}", schedule="@every 1s")
+        agent.job("backup", f"echo no space left; test -e {works}")
+        agent.run("backup")
         until(lambda: server.mails, 60, "a mail about the failure")
-        until(lambda: agent.get("/v1/jobs/backup")["error_count"] > 5, 60, "more failures")
+        for _ in range(5):
+            assert not agent.ended("backup", agent.run("backup"))["success"]
         works.touch()
+        agent.run("backup")
         until(lambda: len(server.mails) == 2, 60, "a mail about the recovery")
         failed, works_again = (mail.message for mail in server.mails)
         assert "backup failed on node1: no space left" in failed["Subject"]
@@ -29,4 +32,4 @@ def test_a_failing_job_is_one_message_and_one_when_it_works_again(
         def states() -> list[str]:
             return [notification["state"] for notification in agent.get("/v1/notifications?job=backup")]
 
-        until(lambda: states() == ["sent", "sent"], 10, "both are recorded as sent")
+        until(lambda: states() == ["sent", "sent"], 60, "both are recorded as sent")

@@ -4,6 +4,7 @@ import time
 from collections.abc import Generator
 from pathlib import Path
 from typing import Any
+from urllib.error import HTTPError
 
 import pytest
 
@@ -30,6 +31,18 @@ def put(server: ClusterNode, name: str, script: str, **fields: Any) -> None:
     server.call("POST", "/v1/jobs", job)
 
 
+def schedule_once(server: ClusterNode, name: str) -> int | None:
+    """Let a job fire in a moment, and return that second. Return None if it had passed when the server got it."""
+    second = int(time.time()) + 2
+    try:
+        server.call("PATCH", f"/v1/jobs/{name}", {"schedule": f"@after {format_rfc3339(second * SECOND)} <PT1H"})
+    except HTTPError as error:
+        if error.code != 400 or time.time() < second:
+            raise
+        return None
+    return second
+
+
 def test_a_chain_that_failed_in_the_middle_runs_again_for_the_same_night(server: ClusterNode, tmp_path: Path) -> None:
     published = tmp_path / "published"
     export = f'file={tmp_path}/$RUN_ID.csv\necho rows > "$file"\necho "file=$file" >> "$RETURN_DATA_FILE"'
@@ -41,8 +54,7 @@ def test_a_chain_that_failed_in_the_middle_runs_again_for_the_same_night(server:
         put(server, "export", export, schedule="@manually")
         put(server, "convert", f"mistyped{convert}", parent_job="export", notify=["ops"])
         put(server, "publish", publish, parent_job="convert")
-        night = int(time.time()) + 3
-        put(server, "export", export, schedule=f"@at {format_rfc3339(night * SECOND)}")
+        night = until(lambda: schedule_once(server, "export"), 60, "the job has a time")
         until(lambda: mail.mails, 60, "a mail about the failure")
         [failed] = server.executions("job=convert")
         assert f"dkron job rerun convert {failed['run_id']}" in mail.mails[0].part()

@@ -187,9 +187,11 @@ def test_a_recreated_job_starts_with_an_empty_history(
 
 def test_an_ephemeral_job_is_deleted_after_its_first_success(node: Agent, witness: Witness) -> None:
     command = f'{witness.note()}; [ "$(wc -l < {witness.path})" = 3 ]'
-    node.job("mayfly", command, schedule="@every 1s", ephemeral=True)
+    node.job("mayfly", command, ephemeral=True)
+    for _ in range(2):
+        assert not node.ended("mayfly", node.run("mayfly"))["success"]
+    node.run("mayfly")
     until(lambda: node.call("GET", "/v1/jobs/mayfly").status == 404, 60, "it is deleted")
-    time.sleep(1.5)
     assert len(witness.lines()) == 3
 
 

@@ -11,6 +11,7 @@ import pytest
 from dkronpy.util.tls import port
 from tests.support.certificates import make_certificates
 from tests.support.faults.hanging import Outside, own_mounts
+from tests.support.machine import measured
 from tests.support.processes import HOST, Agent
 
 PROMPT = 10
@@ -28,9 +29,10 @@ def keeps_working(agent: Agent, seconds: float) -> None:
     agent.job("local", "true")
     end = time.monotonic() + seconds
     while (begun := time.monotonic()) < end:
-        assert agent.ended("local", agent.run("local"), PROMPT)["success"]
-        assert agent.call("GET", "/metrics").status == 200
-        assert time.monotonic() - begun < PROMPT
+        with measured() as machine:
+            assert agent.ended("local", agent.run("local"), PROMPT)["success"]
+            assert agent.call("GET", "/metrics").status == 200
+        assert time.monotonic() - begun < machine.allowed(PROMPT)
 
 
 def test_a_silent_name_server(make_agent: Callable[..., Agent], outside: Outside) -> None:

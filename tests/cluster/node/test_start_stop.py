@@ -201,10 +201,11 @@ def test_a_second_sigterm_ends_the_agent_at_once(agent: Agent, witness: Witness)
 def test_a_read_only_store_blocks_neither_runs_nor_reads(agent: Agent, witness: Witness) -> None:
     """Fires wait and are caught up. A run that ends meanwhile is recorded later. Reads are answered."""
     agent.job("each", witness.note(), schedule="@every 1s")
-    agent.job("long", "sleep 2; exit 4")
+    agent.job("long", f"until [ -e {witness.path}-go ]; do sleep 0.05; done; exit 4")
     group = agent.run("long")
-    until(lambda: len(witness.lines()) >= 2 and agent.get("/v1/busy"), 60, "runs start")
+    until(lambda: len(witness.lines()) >= 2 and agent.executions("long", "&status=running"), 60, "runs start")
     with held(agent):
+        Path(f"{witness.path}-go").touch()
         until(lambda: agent.call("GET", "/health").status == 503, 60, "the node reports that it can't write")
         assert "store" in agent.call("GET", "/health").json["issues"][0]
         assert agent.get("/v1/jobs/long")["name"] == "long"

@@ -75,7 +75,9 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     until(lambda: len(agent.executions("tick")) >= 2, 60, "the job runs")
     dkron("backup", str(file), f"--data-dir={agent.data}")
     assert "in use" in dkron("restore", str(file), "--overwrite", f"--data-dir={agent.data}", code=1)
-    until(lambda: len(agent.executions("tick")) >= 5, 60, "the job continues")
+    before = {line.execution.run_id // SECOND for line in read_backup(file) if isinstance(line, BackupExecution)}
+    backed_up = time.time()
+    until(lambda: agent.executions("tick")[-1]["group"] / SECOND > backed_up + 2, 60, "the job continues")
     agent.kill()
     other = make_agent("other")
     command = dkron("restore", str(file), f"--data-dir={other.data}").splitlines()[-1].split()
@@ -84,7 +86,6 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     def groups() -> list[int]:
         return [run["group"] // SECOND for run in other.executions("tick")]
 
-    before = {line.execution.run_id // SECOND for line in read_backup(file) if isinstance(line, BackupExecution)}
     until(lambda: len(groups()) >= len(before) + 5, 60, "the job runs on the restored server")
     found = groups()
     assert before <= set(found)

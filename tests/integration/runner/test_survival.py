@@ -5,7 +5,6 @@ import contextlib
 import os
 import re
 import signal
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -528,9 +527,8 @@ async def test_a_compacted_journal_still_has_all_executions(agent: Agent, monkey
     journal = agent.spool / "journal"
     done = []
     inode = journal.stat().st_ino
-    started = time.monotonic()
     while journal.stat().st_ino == inode:
-        assert time.monotonic() - started < 100
+        assert len(done) < 50_000, "the journal is never compacted"
         batch = [agent.order(executor="http", url="x" * 80) for _ in range(500)]
         assert await agent.runner.start(batch) == {}
         for spec in batch:

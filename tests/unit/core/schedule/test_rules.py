@@ -268,14 +268,14 @@ line = st.builds(
 
 @given(st.lists(line, min_size=1, max_size=4).map("\n".join), st.text(max_size=5), st.sampled_from(HashMethod))
 def test_any_text_is_quickly_valid_or_rejected(text, job, hash):
-    began = time.perf_counter()
+    began = time.thread_time()
     try:
         schedule = parse(text, "Europe/Berlin", job=job, hash=hash)
         fire = schedule.next(1_800_000_000 * NS)
         assert fire is None or fire > 1_800_000_000 * NS
     except ScheduleError:
         pass
-    assert time.perf_counter() - began < 5
+    assert time.thread_time() - began < 5
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,9 @@
 """Every statement of the embedded history uses an index."""
 
 import re
+import sqlite3
 import time
+from contextlib import closing
 from itertools import product
 from typing import TYPE_CHECKING
 
@@ -93,6 +95,10 @@ async def test_reads_the_newest_of_a_million_executions_quickly(path: Path) -> N
     async with sqlite(path):
         pass
     fill(path, 1_000_000)
+    with closing(sqlite3.connect(path)) as connection:
+        began = time.process_time()
+        connection.execute("SELECT count(*) FROM execution WHERE instr(record, 'nothing')").fetchall()
+        scan = time.process_time() - began
     async with sqlite(path) as history:
         for query in (
             ExecutionQuery(job="busy"),
@@ -104,7 +110,7 @@ async def test_reads_the_newest_of_a_million_executions_quickly(path: Path) -> N
         ):
             times: list[float] = []
             for _ in range(9):
-                began = time.perf_counter()
+                began = time.process_time()
                 await history.query(query, limit=100)
-                times.append(time.perf_counter() - began)
-            assert sorted(times)[4] < 0.02, (query, times)
+                times.append(time.process_time() - began)
+            assert sorted(times)[4] < scan / 20, (query, times, scan)
