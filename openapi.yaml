@@ -5793,7 +5793,7 @@ paths:
                     - type: array
                       minItems: 1
                       items: {type: string}
-                    description: '`all` that the job''s tags pick, or the names of some of them. Default: one of them.'
+                    description: '`all` that the job''s tags pick, or the names of some, even drained ones. Default: one of them.'
       responses:
         '201':
           description: Created.
@@ -9181,7 +9181,7 @@ components:
         reason:
           type: string
           enum: ['', overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full,
-            rollout, rollout_stopped, cancelled, deleted, no_report, disabled, shadow, missing_data, blocked, not_needed, nothing_to_do,
+            rollout, rollout_stopped, node_gone, cancelled, deleted, no_report, disabled, shadow, missing_data, blocked, not_needed, nothing_to_do,
             approval, rejected, no_answer, job_changed, catching_up, unknown_outcome]
           description: Why it was skipped or missed, or what it is waiting for.
         trigger:
@@ -9240,6 +9240,11 @@ components:
           - {$ref: '#/components/schemas/RunAnswer'}
           description: Only if its run has waited for approval, and was approved or rejected.
         retry_of: {type: string, description: 'For a retry on another node: the node of the previous attempt.'}
+        node_is_away: {type: boolean, description: 'Only if it is `dispatched` or `running`, but waits for its node to come back.'}
+        drained_nodes:
+          type: array
+          items: {type: string}
+          description: 'In one execution of a run: the first 100 nodes that the run has left out because they were drained.'
     Executor:
       type: object
       description: What jobs can run.
@@ -10511,8 +10516,9 @@ components:
         state:
           type: string
           enum: [waiting, running, ended]
-          description: '`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left.'
-        success: {type: boolean, description: Whether the run has ended and every node succeeded.}
+          description: '`waiting` until a node is chosen, and while absent nodes hold the run up. `ended` once all nodes are done and no
+            retry is left.'
+        success: {type: boolean, description: 'Whether the run has ended and every node succeeded, apart from those that are gone.'}
         executions:
           type: array
           items: {$ref: '#/components/schemas/Execution'}

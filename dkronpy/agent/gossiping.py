@@ -25,7 +25,7 @@ from dkronpy.cluster.node.local_status import LocalStatus
 from dkronpy.cluster.node.reachability import Reachability
 from dkronpy.cluster.rpc.app import build_rpc_app
 from dkronpy.core.model.faults import StartError
-from dkronpy.core.model.nodes.member import Member
+from dkronpy.core.model.nodes.member import LEAVES_ON_STOP_TAG, Member
 from dkronpy.core.values.units import SECOND
 from dkronpy.util.backoff import Backoff
 from dkronpy.util.tasks import start_critical_task
@@ -41,7 +41,8 @@ class GossipingAgent(Agent):
     def __post_init__(self) -> None:
         super().__post_init__()
         settings = self.settings
-        self._leaving = settings.leave_on_stop
+        self._leaving = False
+        """Whether it was told to leave for good."""
         self._known_members: Sequence[Member] = ()
         self._known_nodes: Sequence[Member] = ()
         gossip_settings = GossipSettings(
@@ -80,6 +81,7 @@ class GossipingAgent(Agent):
     async def leave(self) -> None:
         """Leave the cluster for good and stop."""
         self._leaving = True
+        self._publish_tags()
         self._stop.set()
 
     # ---- start
@@ -137,6 +139,12 @@ class GossipingAgent(Agent):
             status.issues.extend(self._gossip.join_errors)
         return status
 
+    def _build_tags(self) -> dict[str, str]:
+        tags = super()._build_tags()
+        if self.settings.leave_on_stop and not self._leaving:
+            return startup.add_tag_if_fits(tags, LEAVES_ON_STOP_TAG, "1")
+        return tags
+
     def _publish_tags(self) -> None:
         try:
             self._gossip.set_tags(self._build_tags())
@@ -145,7 +153,7 @@ class GossipingAgent(Agent):
             self._diagnostics.invalid_settings = [f"the tags are invalid: {error}"]
 
     async def _say_goodbye(self) -> None:
-        if not self._leaving:
+        if not (self._leaving or self.settings.leave_on_stop):
             return
         try:
             async with asyncio.timeout(LEAVE_TIMEOUT_SECONDS):

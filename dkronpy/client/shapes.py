@@ -610,9 +610,9 @@ class Execution(TypedDict):
     reason: str
     """Why it was skipped or missed, or what it is waiting for. Values: empty, `overlap`, `paused`, `excluded`,
     `no_target`, `outside_window`, `superseded`, `not_wanted`, `too_many_targets`, `queue_full`, `group_full`,
-    `rollout`, `rollout_stopped`, `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`, `missing_data`, `blocked`,
-    `not_needed`, `nothing_to_do`, `approval`, `rejected`, `no_answer`, `job_changed`, `catching_up`,
-    `unknown_outcome`."""
+    `rollout`, `rollout_stopped`, `node_gone`, `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`,
+    `missing_data`, `blocked`, `not_needed`, `nothing_to_do`, `approval`, `rejected`, `no_answer`, `job_changed`,
+    `catching_up`, `unknown_outcome`."""
     trigger: str
     """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
     trigger_type: str
@@ -676,6 +676,10 @@ class Execution(TypedDict):
     """Only if its run has waited for approval, and was approved or rejected."""
     retry_of: NotRequired[str]
     """For a retry on another node: the node of the previous attempt."""
+    node_is_away: NotRequired[bool]
+    """Only if it is `dispatched` or `running`, but waits for its node to come back."""
+    drained_nodes: NotRequired[list[str]]
+    """In one execution of a run: the first 100 nodes that the run has left out because they were drained."""
     output: str
     """Bytes that are not UTF-8 are shown as U+FFFD."""
     output_truncated: bool
@@ -1268,10 +1272,10 @@ class RunResult(TypedDict):
     group: int
     run_id: str
     state: str
-    """`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left. Values: `waiting`,
-    `running`, `ended`."""
+    """`waiting` until a node is chosen, and while absent nodes hold the run up. `ended` once all nodes are done and no
+    retry is left. Values: `waiting`, `running`, `ended`."""
     success: bool
-    """Whether the run has ended and every node succeeded."""
+    """Whether the run has ended and every node succeeded, apart from those that are gone."""
     executions: list[Execution]
     only: dict[str, Any] | None
     """What narrows the job's tags for a run."""

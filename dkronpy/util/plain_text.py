@@ -2,7 +2,7 @@
 
 import re
 import unicodedata
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 MAX_LINE_CHARS: Final = 300
@@ -62,6 +62,11 @@ def visible_lines(text: str) -> list[str]:
 def pluralize(number: int, noun: str) -> str:
     """Return a count with its noun, such as `1 run` or `2 runs`."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def sort_naturally(names: Iterable[str]) -> list[str]:
+    """Sort names by the value of their numbers: web2 before web10."""
+    return sorted(names, key=lambda name: (re.sub(r"[0-9]+", lambda digits: digits[0].zfill(40), name), name))
 
 
 def join_names(names: Sequence[str], limit: int = MAX_LISTED_NAMES) -> str:

@@ -107,7 +107,7 @@ class JobJsonCache:
             children=self._mirror.dependents.get(job.name, set()) - hidden,
             next=None if is_spent(self._mirror, job) else cached.next,
             running=len(runs),
-            waiting=sum(run.is_waiting or run.awaits_slot for run in runs),
+            waiting=sum(run.is_waiting or run.awaits_slot or run.is_unsent for run in runs),
             blocked_by=find_blocking_ancestors(self._mirror, job) - hidden,
         )
         for extra in self._extras:

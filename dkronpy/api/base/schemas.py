@@ -319,6 +319,10 @@ class ExecutionSchema(msgspec.Struct, frozen=True, gc=False):
     """Only if its run has waited for approval, and was approved or rejected."""
     retry_of: str | UnsetType = UNSET
     """For a retry on another node: the node of the previous attempt."""
+    node_is_away: bool | UnsetType = UNSET
+    """Only if it is `dispatched` or `running`, but waits for its node to come back."""
+    drained_nodes: tuple[str, ...] | UnsetType = UNSET
+    """In one execution of a run: the first 100 nodes that the run has left out because they were drained."""
 
 
 ExecutionRecord = Annotated[ExecutionSchema, msgspec.Meta(title="ExecutionRecord")]
@@ -383,6 +387,7 @@ def describe_execution(execution: Execution, output: StoredOutput | None, with_o
         earlier_run_id=str(earlier) if earlier else "",
         answer=RunAnswerSchema(given.by, time_or_null(given.at), given.comment) if given and given.at else UNSET,
         retry_of=execution.retry_of or UNSET,
+        drained_nodes=execution.drained_nodes or UNSET,
     )
 
 

@@ -27,12 +27,12 @@ def describe_node_filter(only: NodeFilter | None) -> NodeFilterSchema | None:
     return None if only is None else NodeFilterSchema(list(only.nodes), only.tags)
 
 
-def read_node_filter(services: Services, job: Job, spec: RunSpec) -> NodeFilter | None:
+def read_node_filter(services: Services, job: Job, spec: RunSpec, *, ignores_drains: bool = False) -> NodeFilter | None:
     """Return the filter that a request asks for, if any. Raises HttpError 400."""
     repeats_job = spec.tags == job.tags and not job.chain  # A program for Dkron may send the whole job as the body.
     if not spec.nodes and (repeats_job or not spec.tags):
         return None
-    only = NodeFilter(tuple(sorted(set(spec.nodes or ()))), spec.tags)
+    only = NodeFilter(tuple(sorted(set(spec.nodes or ()))), spec.tags, ignores_drains=ignores_drains)
     candidates = candidates_of(services)
     _check_tags(candidates, job, only)
     _check_names(candidates, job, only)

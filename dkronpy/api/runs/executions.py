@@ -37,6 +37,7 @@ from dkronpy.api.runs.last_lines import read_visible_last_lines
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
+from dkronpy.core.planner.missing_nodes import is_node_away
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, parse_duration
 from dkronpy.storage.catalog.job_names import resolve_job_name, state_of
@@ -383,9 +384,12 @@ async def describe_with_output(
     outputs = {e.key: StoredOutput(e.output_size, b"", e.output_size) for e in visible if not tail and e.state.is_final}
     outputs |= await context.executions.outputs([e for e in visible if e.key not in outputs], tail)
     lines = await read_visible_last_lines(context.executions, executions, hidden) if with_last_line else None
+    live_nodes = {member.name for member in context.services.cluster.members() if member.is_alive}
     items: list[ExecutionSchema] = []
     for execution in executions:
         item = describe_execution(execution, outputs.get(execution.key))
+        if is_node_away(execution, live_nodes):
+            item = msgspec.structs.replace(item, node_is_away=True)
         if execution.job in hidden:
             item = without_output(item)
         if execution.state.is_final and not execution.success:

@@ -26,7 +26,7 @@ from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import catchup_window, readable_schedule
 from dkronpy.core.schedule.wording import TimeFormatter, format_span
 from dkronpy.core.values.units import SECOND, TimeNs, format_duration
-from dkronpy.util.plain_text import describe_node_choice, join_with_and
+from dkronpy.util.plain_text import describe_node_choice, join_names, join_with_and
 
 _MAX_NAMED_NODES: Final = 5
 _MIN_EXPLAINED_DELAY_NS: Final = 5 * SECOND
@@ -60,6 +60,7 @@ _SLOT_WORDS: Final[dict[str, str]] = {
     Reason.ROLLOUT: "waits for its turn in the rollout",
     Reason.GROUP_FULL: "waits for a place in its concurrency group",
     Reason.ROLLOUT_STOPPED: "was skipped",
+    Reason.NODE_GONE: "was skipped",
     Reason.CANCELLED: "was cancelled",
 }
 
@@ -116,7 +117,8 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
         if first.count > 1:
             more = f"The same is true of all {first.count} scheduled runs until {show(first.last)}. {more}"
         return VerdictText(verdict, f"it did not run, because {because}", more)
-    last = Run(run).last_attempts()
+    whole = Run(run)
+    last = whole.last_attempts()
     verdict = FireVerdict.RAN if any(execution.state.is_final for execution in run) else FireVerdict.IN_FLIGHT
     details = _explain_delay(first)
     if any(execution.replaced and execution.success for execution in last):
@@ -124,7 +126,10 @@ def explain_run(run: Sequence[Execution], job: Job | None, pause: Pause | None, 
     waiting = (execution for execution in last if execution.state is ExecutionState.QUEUED)
     if retry_times := [execution.not_before for execution in waiting if not execution.awaits_slot]:
         details = f"{details} The next attempt is due on {show(min(retry_times))}.".strip()
-    return VerdictText(verdict, f"{_describe_trigger(first, show)}it {_describe_results(last)}", details)
+    if drained := whole.drained_nodes:
+        details = f"{details} It left out what was drained: {join_names(drained)}.".strip()
+    results = _describe_results([*last, *whole.excused])
+    return VerdictText(verdict, f"{_describe_trigger(first, show)}it {results}", details)
 
 
 def _describe_reason(record: Execution, job: Job | None, show: TimeFormatter) -> str:

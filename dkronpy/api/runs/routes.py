@@ -26,7 +26,7 @@ from dkronpy.api.runs.executions import (
 )
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Execution, ExecutionKey, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.storage.catalog.job_names import find_new_name
 from dkronpy.util.time_slices import cooperatively
@@ -62,9 +62,10 @@ class RunResultSchema(msgspec.Struct, frozen=True):
     group: Int64
     run_id: RunId
     state: RunProgress
-    """`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left."""
+    """`waiting` until a node is chosen, and while absent nodes hold the run up. `ended` once all nodes are done and
+    no retry is left."""
     success: bool
-    """Whether the run has ended and every node succeeded."""
+    """Whether the run has ended and every node succeeded, apart from those that are gone."""
     executions: list[ExecutionSchema]
     only: NodeFilterSchema | None
 
@@ -95,7 +96,7 @@ class RunRoutes(ContextResource, tag="executions"):
         run = Run(found) if found else None
         success = run is not None and run.succeeded
         only = describe_node_filter(run.first.only if run else trigger.value.only if trigger else None)
-        return RunResultSchema(name, run_id, str(run_id), _progress_of(run), success, executions, only)
+        return RunResultSchema(name, run_id, str(run_id), _progress_of(run, executions), success, executions, only)
 
     async def _find(self, name: str, run_id: int) -> Sequence[Execution] | None:
         """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
@@ -104,10 +105,13 @@ class RunRoutes(ContextResource, tag="executions"):
         return await self._executions.of_run(name, run_id) or None
 
 
-def _progress_of(run: Run | None) -> RunProgress:
+def _progress_of(run: Run | None, executions: Sequence[ExecutionSchema]) -> RunProgress:
     if run is None or run.placeholder is not None:
         return RunProgress.WAITING
-    return RunProgress.ENDED if run.is_complete else RunProgress.RUNNING
+    if run.is_complete:
+        return RunProgress.ENDED
+    active = [each for each in executions if each.state in (ExecutionState.DISPATCHED, ExecutionState.RUNNING)]
+    return RunProgress.WAITING if active and all(each.node_is_away is True for each in active) else RunProgress.RUNNING
 
 
 # ---- /v1/triggers and /v1/jobs/{job}/triggers: list and cancel triggers whose runs have not started.

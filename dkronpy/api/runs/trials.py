@@ -35,7 +35,7 @@ _INPUTS_OF: Final = {
 }
 _NODES: Final = {
     "oneOf": [{"type": "string", "enum": ["all"]}, {"type": "array", "minItems": 1, "items": {"type": "string"}}],
-    "description": "`all` that the job's tags pick, or the names of some of them. Default: one of them.",
+    "description": "`all` that the job's tags pick, or the names of some, even drained ones. Default: one of them.",
 }
 _WITH_JOBS: Final = {
     **array_of(schema_ref("JobDefinition")),
@@ -90,8 +90,8 @@ class TrialRoutes(ContextResource, tag="jobs"):
             by=author_of(request),
             usable_secrets=usable,
         )
-        self._check_can_run(request, job)
-        only = NodeFilter() if nodes == "all" else read_node_filter(self._services, job, spec)
+        self._check_can_run(request, job, NodeFilter(ignores_drains=bool(spec.nodes)))
+        only = NodeFilter() if nodes == "all" else read_node_filter(self._services, job, spec, ignores_drains=True)
         trigger = msgspec.structs.replace(trigger, only=only)
         trigger = await TrialInputs(self._context).add_to(trigger, job, data.get("inputs_of"), visibility)
         name, run_id = await self._catalog.trials.start(job, trigger, audited_values(job))
@@ -102,9 +102,9 @@ class TrialRoutes(ContextResource, tag="jobs"):
         trial = TrialSchema(name, run_id, str(run_id), [FieldErrorSchema(*each) for each in warnings])
         return respond(request, trial, status=201)
 
-    def _check_can_run(self, request: Request, job: Job) -> None:
+    def _check_can_run(self, request: Request, job: Job, only: NodeFilter) -> None:
         check_startable(job)
-        if not candidates_of(self._services).for_job(job).alive:
+        if not candidates_of(self._services).for_job(job, only).alive:
             refusals = [message for _, message in refusal_warnings(self._services)(job)]
             reason = Placements(self._services, self._context.scope(request).members).describe(job).reason
             missing = f"no node in service can run it, because {reason}: change the tags, or start such a node"

@@ -107,7 +107,7 @@ def _format_duration(execution: Execution, now: datetime) -> str:
 def describe_cause(execution: Execution | dict[str, Any]) -> str:
     """Return why an execution did not start or did not succeed."""
     repetitions = f" (×{execution['count']})" if execution["count"] > 1 else ""
-    if execution["reason"] in ("rollout", "rollout_stopped"):
+    if execution["reason"] in ("rollout", "rollout_stopped", "node_gone"):
         return execution["error"] or "its turn in the rollout has not come"
     return ": ".join(filter(None, (execution["reason"].replace("_", " "), execution["error"]))) + repetitions
 

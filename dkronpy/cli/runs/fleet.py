@@ -31,7 +31,7 @@ def add_commands(commands: CommandParser) -> None:
     ]
     command.add_argument("words", metavar="COMMAND", nargs="+", help="the program and its arguments, after --")
     add_pairs(command, "--tag", "run on the nodes that have this tag")
-    add_repeatable(command, "--node", "NODE", "run on this node")
+    add_repeatable(command, "--node", "NODE", "run on this node, even if it is drained")
     command.add_argument(
         "--at-once", metavar="N", help="how many nodes work at a time, such as 2 or 25%% (default: all)"
     )

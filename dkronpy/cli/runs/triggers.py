@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from dkronpy.cli.runs.chains import await_chain
 from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
 from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
-from dkronpy.cli.runs.progress import list_last_attempts
+from dkronpy.cli.runs.progress import list_last_attempts, warn_of_drained_nodes
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
@@ -19,7 +19,7 @@ from dkronpy.console.files import refuse_unread_files
 from dkronpy.console.output import Column, Listing, format_node_filter, format_pairs
 from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable, parse_count, parse_time
 from dkronpy.console.terminal import format_relative, format_time
-from dkronpy.util.plain_text import join_names
+from dkronpy.util.plain_text import join_names, sort_naturally
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution, Job, RunResult
@@ -35,7 +35,10 @@ def follow_to_end(context: CommandContext, job: str, group: int) -> int:
     try:
         for run in follow_run(context, job, group):
             waiting = (each for each in run["executions"] if each["state"] == "queued" and each["reason"] != "rollout")
-            for reason in {*map(describe_cause, waiting)} - printed_reasons:
+            reasons = {*map(describe_cause, waiting)}
+            if away := [each["node_name"] for each in run["executions"] if each.get("node_is_away")]:
+                reasons.add(f"{join_names(sort_naturally(away))} {'is' if len(away) == 1 else 'are'} away")
+            for reason in reasons - printed_reasons:
                 context.warn(f"{job} waits: {reason}")
                 printed_reasons.add(reason)
     except KeyboardInterrupt:
@@ -55,8 +58,9 @@ def report_result(context: CommandContext, label: str, run: RunResult) -> int:
             why = describe_cause(execution) or ("" if code is None else f"exit code {code}")
             nodes[execution["state"].replace("_", " "), why].append(execution["node_name"])
     for (state, why), names in nodes.items():
-        where = f" on {join_names(names)}" if any(names) else ""
+        where = f" on {join_names(sort_naturally(names))}" if any(names) else ""
         context.warn(f"{label} {state}{where}{': ' if why else ''}{why}")
+    warn_of_drained_nodes(context, label, run["executions"])
     return ExitCode.OK if run["success"] else _choose_exit_code(last_attempts)
 
 
@@ -232,6 +236,7 @@ def await_run(context: CommandContext, arguments: Namespace, group: int) -> int:
         context.note(f"\ndkron: the run of {arguments.name} was not cancelled\n  Follow it: {follow}")
         raise
     context.output.print_rows(run["executions"], build_execution_listing(datetime.now(UTC)), "")
+    warn_of_drained_nodes(context, arguments.name, run["executions"])
     return ExitCode.OK if run["success"] else ExitCode.RUN_FAILED
 
 

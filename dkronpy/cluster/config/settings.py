@@ -310,7 +310,9 @@ class Settings(SignInSettings, NotificationSettings):
     ] = 2 * MINUTE
     leave_on_stop: Annotated[
         Switch,
-        _cluster_info("", "leave the cluster when this agent is stopped, so that no run waits for it until it returns"),
+        _cluster_info(
+            "", "leave the cluster when this agent is stopped, and fail no run if it isn't back in 10 minutes"
+        ),
     ] = False
     standby_of: Annotated[
         tuple[str, ...],

@@ -183,7 +183,7 @@ class AgentHub:
             return Denial("another copy of this machine's disk was connected a moment ago", Reaction.RETRY)
         start = greeting.starts[-1]
         if greeting.is_leaving or (enrolment.left and enrolment.start in ("", start)):
-            await self._enrolments.note_leave(node, by=node, start=start)
+            await self._enrolments.note_leave(node, by=node, start=start, on_stop=greeting.is_leaving)
             return Denial("it has left the cluster", Reaction.STOP)
         return None
 

@@ -104,7 +104,8 @@ class RetryTarget(StrEnum):
     SAME = "same"
     """On the node of the failed attempt. A lost execution is not retried, so it runs at most once."""
     ANY = "any"
-    """On any matching node, even if the first node disappeared. The job may then run twice."""
+    """On another matching node that has not had the run, unless the job runs on all of them. A lost execution is
+    retried too, so the job may run twice."""
 
 
 class HashMethod(StrEnum):

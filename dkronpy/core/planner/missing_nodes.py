@@ -6,7 +6,7 @@ only until the job's catch-up window ends. The catch-up policy applies to fires,
 If only some of its nodes are away, a run starts on the others. Each absent node gets an execution that stays unsent for
 just as long, so that every node has an outcome."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -31,7 +31,7 @@ from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule import Schedule
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
-from dkronpy.util.plain_text import join_names, join_with_and
+from dkronpy.util.plain_text import join_names, join_with_and, sort_naturally
 
 MAX_FIRES_AWAITING_NODE: Final = 1000
 """How many of a job's fires can wait for a node. When there are more, the oldest are given up."""
@@ -40,6 +40,7 @@ ROLLOUT_LOST_AFTER_NS: Final = 30 * MINUTE
 _MAX_NODES_WITHOUT_SIZE_CHECK: Final = 50
 """A run on this many nodes always fits into one record of the store."""
 _MAX_LISTED_NODES: Final = 5
+_MAX_NAMED_DRAINED_NODES: Final = 100
 
 
 def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], WhyNot | None]:
@@ -123,6 +124,15 @@ def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picke
     # Absent nodes must not make the run too large for those that are present.
     room = min(count, _max_nodes(scheduler, job, run, [*picked, *absent])) - len(picked)
     return absent[: max(room, 0)]
+
+
+def find_drained_nodes(scheduler: SchedulerState, job: Job, run: Execution, chosen: int) -> tuple[str, ...]:
+    """Return the nodes that a run with this number of `chosen` ones leaves out because they are drained."""
+    if not scheduler.nodes.drained or required_nodes(scheduler, job, run):
+        return ()
+    if chosen >= (node_count(job, run.only) or MAX_EXECUTIONS_PER_RUN):
+        return ()
+    return tuple(sort_naturally(scheduler.nodes.candidates.for_job(job, run.only).drained)[:_MAX_NAMED_DRAINED_NODES])
 
 
 def executor_obstacle(job: Job, refusing: Sequence[tuple[str, str]]) -> ReasonDetails | None:
@@ -251,10 +261,20 @@ def awaits_its_node(scheduler: SchedulerState, execution: Execution) -> bool:
     return scheduler.now < until and not matches.in_session and (execution.node, "") in matches.absent
 
 
+def is_node_away(execution: Execution, live_nodes: Container[str]) -> bool:
+    """Return whether an execution's turn has come, but its start or its result waits for an absent node."""
+    if execution.state not in (ExecutionState.DISPATCHED, ExecutionState.RUNNING) or execution.reported:
+        return False
+    if not execution.node or execution.reason:  # The gate holds it back.
+        return False
+    return execution.is_unsent or execution.node not in live_nodes
+
+
 def contact_limit(scheduler: SchedulerState, execution: Execution, lost_after: DurationNs) -> DurationNs:
     """Return how long an execution's node may be out of contact before the execution is lost."""
     has_rollout_slot = execution.limits is not None and execution.limits.at_once and execution.was_sent
-    is_awaited = has_rollout_slot and execution.key not in scheduler.kills
+    is_given_up = execution.key in scheduler.kills or scheduler.nodes.roster.has_left(execution.node)
+    is_awaited = has_rollout_slot and not is_given_up
     return max(lost_after, ROLLOUT_LOST_AFTER_NS) if is_awaited else lost_after
 
 

@@ -37,8 +37,9 @@ class Run:
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
         self.executions: dict[ExecutionKey, Execution] = {execution.key: execution for execution in executions}
-        self.first = first = next(iter(self.executions.values()))
-        """The first execution, for the fields that all executions of a run share."""
+        self.first = first = self._find_first()
+        """The first execution, for the fields that all executions of a run share, and for the outcome of a run
+        that took place nowhere. So it is not an excused one."""
         self.job = first.job
         self.run_id = first.run_id
         self.env = first.env
@@ -57,6 +58,12 @@ class Run:
         """Executions whose reports were delivered or given up."""
         self.on_change: Callable[[Run, Execution | None, Execution | None], None] | None = None
         """Is called with the old and the new record of each execution that changes."""
+
+    def _find_first(self) -> Execution:
+        first = next(iter(self.executions.values()))
+        return (
+            next((each for each in self.executions.values() if not each.is_excused), first) if first.reason else first
+        )
 
     @property
     def record(self) -> RunRecord:
@@ -155,6 +162,16 @@ class Run:
         return {key.node for key in self.used_keys} | {each.retry_of for each in self.executions.values()} - {""}
 
     @property
+    def excused(self) -> list[Execution]:
+        """The records of the nodes that were gone before their turn."""
+        return [each for each in self.executions.values() if each.is_excused]
+
+    @property
+    def drained_nodes(self) -> list[str]:
+        """The nodes that the run has left out, because they were drained when it began."""
+        return [node for each in self.executions.values() for node in each.drained_nodes]
+
+    @property
     def used_keys(self) -> set[ExecutionKey]:
         """The keys of the run's executions, including the dispatches that nodes have declined."""
         declined = {
@@ -169,7 +186,7 @@ class Run:
         if self._brief is not None:
             self._brief.put(key, execution)
         self.executions[key] = execution
-        self.first = next(iter(self.executions.values()))
+        self.first = self._find_first()
         self.archived.discard(key)
         if key in self.reports_sent and (old is None or old.without_details != execution.without_details):
             self.reports_sent -= {key}
@@ -187,7 +204,7 @@ class Run:
         self._detailed.remove(key)
         if self._brief is not None:
             self._brief.remove(key)
-        self.first = next(iter(self.executions.values()), self.first)
+        self.first = self._find_first() if self.executions else self.first
         self.archived.discard(key)
         self.reports_sent -= {key}
         if self.on_change is not None:
@@ -196,7 +213,7 @@ class Run:
     def drop_retried_executions(self) -> None:
         """Remove executions that the history holds and that a later attempt has replaced, oldest first."""
         moved = any(execution.retry_of for execution in self.executions.values())
-        replaced = self.archived - {execution.key for execution in self.last_attempts()}
+        replaced = self.archived - {execution.key for execution in (*self.last_attempts(), *self.excused)}
         for key in sorted(replaced, key=lambda key: key.attempt):
             job, run_id, attempt, node = key
             if attempt > 1 and (moved or ExecutionKey(job, run_id, attempt - 1, node) in self.executions):
@@ -204,12 +221,13 @@ class Run:
             self.remove(key)
 
     def last_attempts(self) -> list[Execution]:
-        """Return the newest attempt on each node. A retry on another node replaces the attempt it repeats."""
+        """Return the attempts that decide the outcome: the newest on each node, except the `excused`. A retry on
+        another node replaces the attempt it repeats."""
         if len(self.executions) == 1:  # This is nearly always the case.
             return [*self.executions.values()]
         ordered = sorted(self.executions.values(), key=lambda execution: execution.attempt)
         retried = {(each.attempt - 1, each.retry_of or each.node) for each in ordered if each.attempt > 1}
-        return [each for each in ordered if (each.attempt, each.node) not in retried]
+        return [each for each in ordered if (each.attempt, each.node) not in retried and not each.is_excused]
 
     def node_results(self) -> list[NodeResult]:
         """Return the result on each node, sorted by node. For a rerun, that includes the nodes that it left out."""

@@ -151,6 +151,28 @@ def test_a_cluster_survives_upgrades_and_a_reinstallation(operator: Operator, tm
     assert "Restore that Secret" in operator.install(code=1)
 
 
+@pytest.mark.parametrize("gossip", ["false", "true"])
+def test_a_worker_that_restarts_misses_no_run(operator: Operator, gossip: str) -> None:
+    nodes = {"dkron-server-0", MACHINE}
+    operator.install(f"servers.replicas=1,agents.gossip={gossip}")
+    operator.check(nodes, create=True)
+    old_pod = operator.kubectl("get pods -o name -l app.kubernetes.io/component=agent").strip()
+    operator.kubectl("rollout restart daemonset/dkron-agent")
+    operator.kubectl(f"wait --for=delete {old_pod}")
+    operator.pods.stop_deleted()
+    with operator.client() as client:
+        until(lambda: any(node["statusText"] == "left" for node in client.members()), 60, "the worker has left")
+        client.put_job({**client.job("hello"), "catchup": {"window": "10m"}})
+        run = client.run_job("hello")
+        until(
+            lambda: any(each["success"] for each in client.run_result("hello", run)["executions"]), 60, "it has begun"
+        )
+        assert client.run_result("hello", run)["state"] == "waiting"
+        operator.roll_out()
+        result = client.wait("hello", run, timeout=90)
+    assert {each["node_name"]: each["success"] for each in result["executions"]} == dict.fromkeys(nodes, True)
+
+
 def test_two_releases_stay_apart_while_one_grows_and_shrinks(operator: Operator) -> None:
     operator.install("servers.replicas=1")
     operator.install("servers.replicas=1", release="other")

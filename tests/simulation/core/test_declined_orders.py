@@ -195,18 +195,14 @@ def test_a_kill_follows_a_retry_that_has_moved() -> None:
     assert world.history[ExecutionKey("job", first.run_id, 2, first.node)].state is ExecutionState.KILLED
 
 
-def test_a_retry_that_must_stay_after_an_edit_does_not_replace_one_that_came_to_its_node() -> None:
-    world = with_job(tags={}, retries=1, retry=RetryPolicy(initial=SECOND, on=RetryTarget.ANY))
-    world.full, world.duration = {"n1"}, 1_000_000 * SECOND
-    group = world.trigger("job")
-    world.advance(3 * SECOND)
-    world.put(msgspec.structs.replace(world.store.jobs["job"], retry=RetryPolicy(initial=SECOND)))
-    for attempt, fail_rate in ((2, 0), (1, 1)):
-        world.fail_rate = fail_rate
-        world.nodes["n2"].running[ExecutionKey("job", group, attempt, "n2")] = world.now
-        world.advance(3 * SECOND)
-    assert not world.store.runs
-    assert world.history["job", group, 2, "n2"].retry_of == "n1"
+def test_a_node_that_has_declined_a_job_for_all_nodes_gets_the_retry_itself() -> None:
+    world = with_job(tags={}, retries=1, retry=RetryPolicy(initial=2 * SECOND, on=RetryTarget.ANY))
+    world.full = {"n1"}
+    world.trigger("job")
+    world.advance(SECOND)
+    world.full = set()
+    world.advance(20 * SECOND)
+    assert sorted((node, attempt) for _, _, attempt, node in world.starts()) == [("n1", 2), ("n2", 1)]
 
 
 def waiting_retry(world: Declining) -> tuple[Execution, ...]:

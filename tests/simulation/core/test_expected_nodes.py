@@ -78,14 +78,23 @@ def test_a_node_that_has_been_away_for_over_an_hour_is_not_expected():
     assert world.store.states["job"].status is JobStatus.SUCCESS
 
 
-@pytest.mark.parametrize("drained_after", [0, MINUTE])
-def test_a_drained_node_is_not_expected(drained_after):
+def test_a_drained_node_is_not_expected_but_named():
     world = before_two(NIGHTLY)
-    world.advance(drained_after, SECOND)
     world.drained.add("n1")
     world.advance(MINUTE, SECOND)
     assert states(world) == [("n2", SUCCESS)]
+    assert [each.drained_nodes for each in world.history.values()] == [("n1",)]
     assert world.store.states["job"].status is JobStatus.SUCCESS
+    assert not world.store.runs
+
+
+def test_a_node_that_is_drained_while_it_is_awaited_is_missed():
+    world = before_two(NIGHTLY)
+    world.advance(MINUTE, SECOND)
+    world.drained.add("n1")
+    world.advance(SECOND)
+    assert states(world) == [("n1", MISSED), ("n2", SUCCESS)]
+    assert world.store.states["job"].status is JobStatus.PARTIALLY_FAILED
     assert not world.store.runs
 
 

@@ -183,7 +183,7 @@ def test_orders_that_many_nodes_lack_need_few_commits() -> None:
 
 
 @pytest.mark.parametrize("seed", seeds(2, full=15))
-def test_each_failed_node_gets_its_retry_on_another(seed: int) -> None:
+def test_each_failed_node_gets_its_own_retry(seed: int) -> None:
     world = World(seed, faults=False, nodes=4)
     world.fail_rate = 1.0
     retry = RetryPolicy(initial=5 * SECOND, on=RetryTarget.ANY)
@@ -192,4 +192,4 @@ def test_each_failed_node_gets_its_retry_on_another(seed: int) -> None:
     world.trigger("sync")
     world.advance(60 * SECOND)
     retries = [run for run in world.history.values() if run.attempt == 2]
-    assert {run.node for run in retries} == {run.retry_of or run.node for run in retries} == set(world.nodes)
+    assert {(run.node, run.retry_of) for run in retries} == {(node, "") for node in world.nodes}

@@ -137,7 +137,7 @@ def test_a_run_leaves_out_a_new_node_that_tells_its_limits_too_late(after: int) 
     assert [len(record.unpack()) for record in world.store.runs.values()] == [2]
     world.come("n2")
     world.advance(3 * SECOND)
-    assert world.outcomes("job") == {("n1", ExecutionState.SUCCESS)}
+    assert world.outcomes("job") == {("n1", ExecutionState.SUCCESS), ("n2", ExecutionState.SKIPPED)}
     assert (world.store.states["job"].status, world.store.runs) == (JobStatus.SUCCESS, {})
 
 

@@ -71,11 +71,16 @@ class PodRunner:
     def address(self, name: str) -> str:
         return next(pod.address for pod in self._running.values() if pod.name == name)
 
-    def sync(self) -> None:
-        """Stop deleted pods, start new ones, and report those that have become ready. Fails if one has ended."""
+    def stop_deleted(self) -> dict[str, Any]:
+        """Stop the pods that were deleted, and return the others by their ids."""
         pods = {pod["metadata"]["uid"]: pod for pod in self._get("pods")["items"]}
         for uid in self._running.keys() - pods.keys():
             self._running.pop(uid).stop()
+        return pods
+
+    def sync(self) -> None:
+        """Stop deleted pods, start new ones, and report those that have become ready. Fails if one has ended."""
+        pods = self.stop_deleted()
         for uid in pods.keys() - self._running.keys():
             self._running[uid] = self._start(pods[uid])
         self._write_hosts()

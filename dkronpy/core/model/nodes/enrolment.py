@@ -12,6 +12,7 @@ from dkronpy.core.model.nodes.member import (
     CGROUP_TAG,
     CONNECTION_TAG,
     EXECUTORS_TAG,
+    LEAVES_ON_STOP_TAG,
     OUTBOUND,
     PROTOCOL_TAG,
     Member,
@@ -87,6 +88,8 @@ class Enrolment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """It is told epochs that are this much higher, because it has seen those of another store."""
     left: TimeNs = 0
     """When it left the cluster. It returns with its next start."""
+    left_on_stop: bool = False
+    """Whether it has `left` by itself, and not because a user told it to."""
 
     def is_other_disk(self, starts: Sequence[str]) -> bool:
         """Return whether a machine whose disk lists these starts is not the one that was last admitted."""
@@ -134,4 +137,6 @@ def to_member(name: str, enrolment: Enrolment, revocation: Revocation | None, no
         status = MemberStatus.FAILED if now - presence.away_since < MAX_ABSENCE_NS else MemberStatus.LEFT
     fixed = {"node": name, "server": "false", "dkron_server": "false", CONNECTION_TAG: OUTBOUND}
     tags = DEFAULT_TAGS | enrolment.tags | presence.announced | fixed
+    if enrolment.left and enrolment.left_on_stop and not is_revoked(enrolment.since, revocation):
+        tags[LEAVES_ON_STOP_TAG] = "1"
     return Member(name, presence.address, 0, tags, status, faults=presence.faults)

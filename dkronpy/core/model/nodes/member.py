@@ -24,6 +24,8 @@ CGROUP_TAG: Final = "dkron_cgroup"
 CONNECTION_TAG: Final = "dkron_connection"
 OUTBOUND: Final = "outbound"
 """The `CONNECTION_TAG` of an agent that only dials out. Other nodes lack the tag."""
+LEAVES_ON_STOP_TAG: Final = "dkron_stop"
+"""Marks an agent that leaves whenever it is stopped. Its leaving may then be a restart."""
 NODE_NAME_PATTERN: Final = re.compile(r"[A-Za-z0-9._-]{1,128}")
 
 

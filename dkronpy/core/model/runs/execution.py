@@ -77,6 +77,8 @@ class NodeFilter(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     exempt: tuple[str, ...] = ()
     """The later steps of the chain that it doesn't narrow. They are chosen with the request, because a node that has
     left by the time of a step must not make that step run on all others."""
+    ignores_drains: bool = False
+    """Whether the `nodes` get the run even if they are drained."""
 
 
 class SharedContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -265,6 +267,8 @@ class Reason(StrEnum):
     """Other nodes of the run go first, because of the job's `rollout`. Only waiting executions have this reason."""
     ROLLOUT_STOPPED = "rollout_stopped"
     """As many nodes have failed as `rollout.stop_after` says, or the run was killed, before this node's turn."""
+    NODE_GONE = "node_gone"
+    """The node left the cluster or the job's nodes before its turn. The run's other nodes decide its outcome."""
     CANCELLED = "cancelled"
     """The run was cancelled before it started."""
     DELETED = "deleted"
@@ -483,6 +487,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     work: int = 0
     """In the first attempts of a run on several nodes, a checksum of the executor and options that it began with."""
     limits: SlotLimits | None = None
+    drained_nodes: tuple[str, ...] = ()
+    """In one execution of a run: the nodes that the run has left out, because they were drained when it began."""
 
     @property
     def key(self) -> ExecutionKey:
@@ -639,6 +645,11 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def is_unsent(self) -> bool:
         """Whether the dispatch has yet to be sent, because the node was not connected when the leader chose it."""
         return self.state is ExecutionState.DISPATCHED and not self.spool
+
+    @property
+    def is_excused(self) -> bool:
+        """Whether its node is gone, so that it doesn't count for the run's outcome."""
+        return self.reason == Reason.NODE_GONE
 
     @property
     def counts_as_missed(self) -> bool:

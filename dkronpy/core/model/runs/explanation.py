@@ -29,6 +29,7 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.GROUP_FULL: "all places in its concurrency groups are taken, or promised to runs that came first",
     Reason.ROLLOUT: "other nodes of the rollout go first",
     Reason.ROLLOUT_STOPPED: "the rollout was stopped",
+    Reason.NODE_GONE: "its node was gone before its turn",
     Reason.CANCELLED: "it was cancelled while it waited",
     Reason.DELETED: "the job was deleted while it waited",
     Reason.NO_REPORT: "no host reported a run in time",
@@ -71,7 +72,7 @@ _REASONS_WITH_NODES: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Rea
 """The reasons for which an execution's `error` names nodes, and is appended to the explanation."""
 _SELF_EXPLAINING_REASONS: Final = frozenset(
     {Reason.CANCELLED, Reason.EXCLUDED, Reason.NO_TARGET, Reason.MISSING_DATA, Reason.REJECTED}
-    | {Reason.BLOCKED, Reason.NOT_NEEDED, Reason.ROLLOUT_STOPPED}
+    | {Reason.BLOCKED, Reason.NOT_NEEDED, Reason.ROLLOUT_STOPPED, Reason.NODE_GONE}
 )
 """For these reasons, a skipped execution's `error` is already the whole explanation."""
 _EXIT_CODE_TEXTS: Final = {126: "the command is not executable", 127: "the command was not found"}

@@ -28,14 +28,6 @@ class PlannerNodes:
         """The nodes that tags pick from in the current plan."""
         self.start_failures = StartFailures()
 
-    @property
-    def targets(self) -> Sequence[Member]:
-        """The members that tags may pick, with their limits."""
-        members = with_limits(self.members, self.limits.by_node)
-        if not self.drained:
-            return members
-        return [member for member in members if member.name not in self.drained]
-
     def deprioritized(self, job: str, now: TimeNs) -> set[str]:
         """Return the nodes that get the job's runs only if no others fit."""
         return self.start_failures.deprioritized_nodes(job, now).union(self.suspected)

@@ -7,15 +7,16 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
-from dkronpy.core.model.nodes.member import CONNECTION_TAG, Member, MemberStatus
+from dkronpy.core.model.nodes.member import CONNECTION_TAG, LEAVES_ON_STOP_TAG, Member, MemberStatus
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES
-from dkronpy.core.values.units import DAY, HOUR, TimeNs
+from dkronpy.core.values.units import DAY, HOUR, MINUTE, TimeNs
 
 MAX_EXPECTED_ABSENCE_NS: Final = HOUR
 """Runs that begin when a node has been away for longer don't include it. It may belong to a fleet that has shrunk."""
+MAX_RESTART_NS: Final = 10 * MINUTE
+"""An agent that leaves whenever it is stopped can't know whether it will return. It is expected for this long."""
 _FORGET_AFTER_NS: Final = DAY
 """Gossip forgets a failed node after this time, too."""
 
@@ -23,6 +24,8 @@ _FORGET_AFTER_NS: Final = DAY
 class KnownNode(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     tags: dict[str, str]
     away_since: TimeNs = 0
+    is_stopped: bool = False
+    """Whether it has left because it was stopped, which may be a restart."""
 
 
 class NodeRoster:
@@ -34,28 +37,52 @@ class NodeRoster:
         """The stored nodes that this leader's gossip has never reported."""
         self._reported: Sequence[Member] | None = None
         self.members: Sequence[Member] = ()
-        """The members that gossip reports, and the unmet nodes as failed members."""
+        """The members that gossip reports, and the unmet nodes. Those that may come back count as failed."""
+        self._left: set[str] = set()
+        self._next_departure: TimeNs | None = None
+        """When the first of the stopped nodes is no longer expected."""
         self.unwritten: set[str] = set()
 
     def update(self, members: Sequence[Member], now: TimeNs) -> None:
-        if members == self._reported:
+        if members == self._reported and (self._next_departure is None or now < self._next_departure):
             return
         self._reported = [*members]
-        self._unmet.difference_update(member.name for member in members)
-        self._unmet = {name for name in self._unmet if now - (self._nodes[name].away_since or now) < _FORGET_AFTER_NS}
-        unmet = (Member(name, "", 0, self._nodes[name].tags, MemberStatus.FAILED) for name in self._unmet)
-        self.members = [*members, *unmet]
         old = self._nodes
-        expected = [member for member in self.members if member.status in EXPECTED_STATUSES]
+        self._unmet.difference_update(member.name for member in members)
+        self._unmet = {name for name in self._unmet if now - (old[name].away_since or now) < _FORGET_AFTER_NS}
+        everyone = [*members, *map(self._recall, self._unmet)]
+        expected = {member.name: node for member in everyone if (node := self._note(member, now)) is not None}
+        stopped = {name: node.away_since + MAX_RESTART_NS for name, node in expected.items() if node.is_stopped}
+        self.members = [each.with_status(MemberStatus.FAILED) if each.name in stopped else each for each in everyone]
+        self._next_departure = min(stopped.values(), default=None)
+        self._left = {member.name for member in everyone}.difference(expected)
+        self._unmet -= self._left
         # A lone server needs no record of itself.
-        self._nodes = {member.name: self._note(member, now) for member in expected if self._unmet or len(expected) > 1}
+        self._nodes = expected if self._unmet or len(expected) > 1 else {}
         self.unwritten |= {name for name in old | self._nodes if old.get(name) != self._nodes.get(name)}
 
-    def _note(self, member: Member, now: TimeNs) -> KnownNode:
-        present = KnownNode(member.tags)
+    def _recall(self, name: str) -> Member:
+        node = self._nodes[name]
+        return Member(name, "", 0, node.tags, MemberStatus.LEFT if node.is_stopped else MemberStatus.FAILED)
+
+    def _note(self, member: Member, now: TimeNs) -> KnownNode | None:
+        """Return the node's record, or None if it is not expected back."""
         if member.is_alive:
-            return present
-        return replace(present, away_since=self._nodes.get(member.name, present).away_since or now)
+            return KnownNode(member.tags)
+        known = self._nodes.get(member.name)
+        away_since = (known and known.away_since) or now
+        if member.status in EXPECTED_STATUSES:
+            return KnownNode(member.tags, away_since)
+        may_restart = known is not None and LEAVES_ON_STOP_TAG in member.tags and now - away_since < MAX_RESTART_NS
+        return KnownNode(member.tags, away_since, is_stopped=True) if may_restart else None
+
+    def is_stopped(self, name: str) -> bool:
+        """Return whether the node has left when it was stopped, and is still expected."""
+        return name in self._nodes and self._nodes[name].is_stopped
+
+    def has_left(self, name: str) -> bool:
+        """Return whether the node has left, and is not expected back."""
+        return name in self._left
 
     def is_expected(self, name: str, at: TimeNs) -> bool:
         node = self._nodes.get(name)

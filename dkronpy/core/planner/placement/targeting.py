@@ -117,6 +117,10 @@ class MatchingNodes:
         return dict.fromkeys(sorted(name for name, remark in self.absent if remark != "drained"))
 
     @cached_property
+    def drained(self) -> Collection[str]:
+        return dict.fromkeys(name for name, remark in self.absent if remark == "drained")
+
+    @cached_property
     def has_choice(self) -> bool:
         """Whether a node is connected, and a run needs fewer nodes than are alive."""
         return bool(self.in_session) and self.limit < len(self.alive)
@@ -183,7 +187,7 @@ class CandidateNodes:
         elif job.executor not in UNIVERSAL_EXECUTORS:
             key += (job.executor,)
         if only is not None:
-            key = key, only.nodes, *only.tags.items()
+            key = key, only.nodes, only.ignores_drains, *only.tags.items()
         matches = self._cache.get(key)
         if matches is None:
             if len(self._cache) == MAX_CACHED_MATCHES:
@@ -194,12 +198,13 @@ class CandidateNodes:
     def _match(self, job: Job, only: NodeFilter | None) -> MatchingNodes:
         count = node_count(job, only)
         members = filter_members(only, self._members)
+        drained = frozenset[str]() if only is not None and only.ignores_drains else self._drained
         alive: list[str] = []
         absent: list[tuple[str, str]] = []
         for member in expected_members(job.tags, capable_members(job, members)):
-            if member.is_alive and member.name not in self._drained:
+            if member.is_alive and member.name not in drained:
                 alive.append(member.name)
-            if member.name in self._drained:
+            if member.name in drained:
                 absent.append((member.name, "drained"))
             elif not (member.is_alive and member.name in self._reachable):
                 # Gossip can report that a node has stopped before its session has ended.
@@ -208,7 +213,7 @@ class CandidateNodes:
             intended = _intended_members(job, members)
             lost = _with_tags(job.tags, (node for node in intended if node.has_lost_executor(job.executor)))
             names = [node.name for node in lost if node.status in EXPECTED_STATUSES]
-            absent += [(name, "drained" if name in self._drained else "without the executor") for name in names]
+            absent += [(name, "drained" if name in drained else "without the executor") for name in names]
         refusing = tuple(
             (member.name, reason)
             for member in expected_members(job.tags, _intended_members(job, filter_members(only, self._limited)))

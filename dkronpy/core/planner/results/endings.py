@@ -4,7 +4,6 @@ A finished run stays in the store until the history (the database of past runs) 
 code is a Nagios status."""
 
 import heapq
-from collections.abc import Container
 from itertools import islice
 
 from msgspec.structs import replace
@@ -12,13 +11,14 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
-from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
 from dkronpy.core.options.checks import is_check
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.hooks import RunEnding
 from dkronpy.core.planner.missing_nodes import executor_obstacle
-from dkronpy.core.planner.reassign import reassign
+from dkronpy.core.planner.reassign import find_stand_ins, reassign
+from dkronpy.core.planner.results.absences import excuse, has_other_nodes, record_absence
 from dkronpy.core.planner.results.counters import count_execution
 from dkronpy.core.planner.results.dependents import remember_dependents, remove_from_store
 from dkronpy.core.planner.results.executions import adds_to_result, mark_lost, plan_retry, with_result
@@ -52,7 +52,10 @@ def apply_results(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
         key, error = inbox.lost.popleft()
         execution = scheduler.runs.execution(key)
         if execution is not None and not execution.state.is_final:
-            lost = mark_lost(execution, now, error, job_is_check=_is_check(scheduler, execution))
+            if execution.is_unsent and execution.attempt == 1 and (job := scheduler.job_of(execution)) is not None:
+                lost = record_absence(scheduler, job, execution, now)
+            else:
+                lost = mark_lost(execution, now, error, job_is_check=_is_check(scheduler, execution))
             end_execution(scheduler, batch, lost, now)
     _apply_starts(scheduler, batch, now)
 
@@ -167,17 +170,10 @@ def _next_attempt(
         return None, ""
     if failed.state is ExecutionState.MISSED and sum(each.attempt == 1 for each in run.executions.values()) > 1:
         return None, ""  # A second execution on one of the other nodes would only hide that this one was left out.
-    ready = scheduler.nodes.spools.keys() - scheduler.nodes.deprioritized(job.name, scheduler.now)
-
-    def attempt(taken: Container[ExecutionKey]) -> Execution | None:
-        return plan_retry(
-            job, failed, scheduler.nodes.targets, ready, now, scheduler.epoch, refused=refused, used_keys=taken
-        )
-
-    if (next_attempt := attempt(run.used_keys)) is None:
-        if attempt(()) is None:
-            return None, ""
-        return None, "no attempt follows, because each node that is left already retries for another one"
+    stand_ins = find_stand_ins(scheduler, job, failed)
+    next_attempt = plan_retry(job, failed, stand_ins, now, scheduler.epoch, refused=refused, used_keys=run.executions)
+    if next_attempt is None:
+        return None, ""
     if run.is_full:
         run.drop_retried_executions()
     if run.is_full:
@@ -185,8 +181,8 @@ def _next_attempt(
     return next_attempt, ""
 
 
-def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None, last: RunEnding | None) -> None:
-    """End a run whose last execution has ended or was withdrawn: free its slot, and set the job's status."""
+def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None, last: RunEnding) -> None:
+    """End a run whose last execution has ended: free its slot, and set the job's status."""
     scheduler.runs.end_run(run)
     if job is None:
         return
@@ -258,35 +254,23 @@ def _with_status(state: JobState, job: Job, run: Execution, status: JobStatus, r
     return replace(state, status=status, status_run_id=run_id, status_time=time, status_for_past=run.is_for_past)
 
 
-def withdraw_if_refused(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, now: TimeNs) -> bool:
-    """Withdraw an unstarted execution that its node's newly announced limits forbid, and return whether it was
-    withdrawn. A retry is still sent, so that the node's refusal explains why the failed run has no further attempt."""
+def skip_if_refused(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution, now: TimeNs) -> bool:
+    """Move or skip an unstarted execution that its node's newly announced limits forbid, and return whether that was
+    so. A retry is still sent, so that the node's refusal explains why the failed run has no further attempt."""
     limits = scheduler.nodes.limits.by_node.get(execution.node)
     reason = "" if limits is None else limits.refusal(job.executor, job.executor_config)
     if not reason or execution.attempt > 1 or execution.key in scheduler.kills:
         return False
     if reassign(scheduler, batch, execution, reason):
         return True
-    run = scheduler.runs[execution.job, execution.run_id]
-    if len(run.executions) == 1:
+    if has_other_nodes(scheduler, execution):
+        end_execution(scheduler, batch, excuse(execution, f"{execution.node} refuses the job: its {reason}", now), now)
+    else:
         missing = WhyNot(Reason.NO_TARGET, executor_obstacle(job, [(execution.node, reason)]))
         result = missing.apply_to(execution, ExecutionState.SKIPPED, finished=now)
         end_execution(scheduler, batch, result, now)
         count_missed(scheduler, batch, result)
-    else:
-        withdraw(scheduler, batch, job, execution)
     return True
-
-
-def withdraw(scheduler: SchedulerState, batch: Batch, job: Job, execution: Execution) -> None:
-    """Remove an unstarted execution, without a record, from a run that has others."""
-    run = scheduler.runs[execution.job, execution.run_id]
-    run.remove(execution.key)
-    if run.is_complete:
-        _end_run(scheduler, batch, run, job, None)
-    batch.put_run(run)
-    if run.may_leave_store:
-        remove_from_store(scheduler, batch, run)
 
 
 def count_missed(scheduler: SchedulerState, batch: Batch, result: Execution) -> None:

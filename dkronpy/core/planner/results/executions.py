@@ -1,15 +1,13 @@
 """Changes a single execution: gives it its result, marks it as lost, or plans its next attempt."""
 
-from collections.abc import Collection, Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job, RetryTarget
-from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, Inventory
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState, Reason, tells_of_lost_data
 from dkronpy.core.options.checks import CheckStatus, check_status
-from dkronpy.core.planner.placement.targeting import capable_members, filter_members, matching_node_names
 from dkronpy.core.values.units import TimeNs
 
 MAX_ERROR_CHARS = 500
@@ -106,39 +104,26 @@ def _replaced_states(execution: Execution) -> tuple[str, ...]:
 def plan_retry(
     job: Job,
     failed: Execution,
-    members: Sequence[Member],
-    reachable: Collection[str],
+    stand_ins: Sequence[str],
     now: TimeNs,
     epoch: int,
     *,
     refused: bool = False,
     used_keys: Container[ExecutionKey] = (),
 ) -> Execution | None:
-    """Return the next attempt after a failed one, or None if the job allows none. If the job may retry on any node, a
-    reachable node is preferred. A node is left out if its key for that attempt is among the `used_keys`.
+    """Return the next attempt after a failed one, or None if the job allows none. It goes to one of the `stand_ins`, or
+    else stays on its node, unless its key is among the `used_keys`.
 
     Killed executions are not retried, because they were ended on request. Lost executions are retried only if the job
     has `on: any`. After a node has `refused` a run, only another node may try it."""
     if failed.attempt > job.retries or failed.state not in _RETRIED_STATES or failed.reported:
         return None
-    node = failed.node
-    if job.retry.on is RetryTarget.ANY:
-        capable = capable_members(job, filter_members(failed.only, members))
-        nodes = matching_node_names(job.tags, capable) or [failed.node]
-        nodes = [
-            name for name in nodes if ExecutionKey(failed.job, failed.run_id, failed.attempt + 1, name) not in used_keys
-        ]
-        others = [name for name in nodes if name != failed.node] or ([] if refused else nodes)
-        if not others:
-            return None
-        choice = [name for name in others if name in reachable] or others
-        node = choice[failed.run_id % len(choice)]
-    elif refused or failed.state in (ExecutionState.LOST, ExecutionState.MISSED):
+    is_absent = failed.state in (ExecutionState.LOST, ExecutionState.MISSED)
+    if not stand_ins and (refused or (is_absent and job.retry.on is not RetryTarget.ANY)):
         return None
-    if (
-        ExecutionKey(failed.job, failed.run_id, failed.attempt + 1, node) in used_keys
-    ):  # The job had `on: any` until recently.
-        return None
+    node = stand_ins[failed.run_id % len(stand_ins)] if stand_ins else failed.node
+    if ExecutionKey(failed.job, failed.run_id, failed.attempt + 1, node) in used_keys:
+        return None  # A leader of an earlier release has moved another node's retry here.
     return Execution(
         job=failed.job,
         run_id=failed.run_id,

@@ -42,4 +42,4 @@ def with_broken_nodes(state: JobState, run: Run, still_broken: tuple[str, ...]) 
 
 
 def _nodes_of(run: Run) -> set[str]:
-    return {result.node for result in run.node_results()}
+    return {each.node for each in (*run.node_results(), *run.excused)}

@@ -15,8 +15,8 @@ from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import unsent_deadline
 from dkronpy.core.planner.reassign import reassign, reassign_retry
 from dkronpy.core.planner.results import endings
+from dkronpy.core.planner.results.absences import is_required, record_absence
 from dkronpy.core.planner.results.dependents import remove_from_store
-from dkronpy.core.planner.results.executions import mark_lost
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.concurrency import next_queued_run
 from dkronpy.core.planner.starting.decisions import dispatch_execution
@@ -103,7 +103,7 @@ def _resend(scheduler: SchedulerState, batch: Batch, execution: Execution, now: 
         return
     if not _pass_gate(scheduler, batch, job, execution, now):
         return
-    if endings.withdraw_if_refused(scheduler, batch, job, execution, now):
+    if endings.skip_if_refused(scheduler, batch, job, execution, now):
         return
     fault = scheduler.nodes.start_failures.without_runner.get(execution.node)
     if fault and reassign(scheduler, batch, execution, fault):
@@ -117,7 +117,7 @@ def _resend(scheduler: SchedulerState, batch: Batch, execution: Execution, now: 
 
 
 def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, unsent: Execution, now: TimeNs) -> bool:
-    """If an unsent execution's node is out of service, move, withdraw, hold or miss the execution, and return True."""
+    """If an unsent execution's node is out of service, move, hold or end the execution, and return True."""
     if job is None:
         _withdraw_for_deleted_job(scheduler, batch, unsent, now)
         return True
@@ -126,12 +126,12 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
     except ValueError:  # The tags are invalid: see `find_nodes`.
         return False
     node = unsent.node
-    is_required = job.same_node or node in unsent.named_nodes
-    is_unknown = not (is_required or scheduler.nodes.candidates.knows(node))
+    is_unknown = not (is_required(job, unsent) or scheduler.nodes.candidates.knows(node))
     if node in matches.alive or node in dict(matches.refusing) or is_unknown:
         return False
-    if reassign(scheduler, batch, unsent, "it was away"):
+    if reassign(scheduler, batch, unsent, "it was drained" if node in matches.drained else "it was away"):
         return True
+    is_alone = len(scheduler.runs[unsent.job, unsent.run_id].executions) == 1
     if node in matches.awaited:
         until = unsent_deadline(scheduler, job, unsent)
         answer = ask_gate(scheduler, job, unsent)
@@ -141,14 +141,9 @@ def _handle_absence(scheduler: SchedulerState, batch: Batch, job: Job | None, un
         if now < until and not _is_in_the_way(scheduler, job, unsent, now):
             heapq.heappush(scheduler.runs.retries, (min(until, now + ABSENCE_CHECK_INTERVAL_NS), unsent.key))
             return True
-    elif is_required:
-        pass  # The parent has left work on this node, or a user has named it, so it must have an outcome.
-    elif len(scheduler.runs[unsent.job, unsent.run_id].executions) > 1:  # It was drained, removed or given other tags.
-        endings.withdraw(scheduler, batch, job, unsent)
-        return True
-    elif node in scheduler.nodes.spools:
-        return False
-    endings.end_execution(scheduler, batch, mark_lost(unsent, now, ""), now)
+    elif node in scheduler.nodes.spools and is_alone and not is_required(job, unsent):
+        return False  # The run is in flight on its only node, which finishes what it has.
+    endings.end_execution(scheduler, batch, record_absence(scheduler, job, unsent, now), now)
     return True
 
 

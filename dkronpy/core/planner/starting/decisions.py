@@ -46,6 +46,7 @@ from dkronpy.core.planner.timing.fires import TOO_LATE_REASONS
 from dkronpy.core.planner.timing.follow_ups import digest_work, find_work
 from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.values.units import TimeNs
+from dkronpy.util.plain_text import sort_naturally
 
 
 def run_id_for(scheduler: SchedulerState, decision: Decision) -> int:
@@ -225,6 +226,7 @@ def launch_run(
     concurrency_group = scheduler.queue.find_free_group(scheduler.queue.run_groups(job)) or ""
     limits = missing_nodes.slot_limits(scheduler, job, template, len(nodes) + len(absent))
     work = digest_work(job, scheduler.state(job.name), template) if len(nodes) + len(absent) > 1 else 0
+    names = [*nodes, *absent] if limits is None else [*sort_naturally(nodes), *sort_naturally(absent)]
     executions = [
         replace(
             template,
@@ -242,8 +244,10 @@ def launch_run(
             work=work,
             limits=limits,
         )
-        for node in (*nodes, *absent)
+        for node in names
     ]
+    if drained := missing_nodes.find_drained_nodes(scheduler, job, template, len(names)):
+        executions[0] = replace(executions[0], drained_nodes=drained)
     add_run(scheduler, batch, executions)
     batch.decided.append(executions[0])
     for execution in executions:

@@ -162,7 +162,7 @@ class NotificationExplainer:
         failed = self._failure.failed_attempts
         if any(one.reason == Reason.SHADOW for one in run) or (job is not None and job.shadow):
             return "The job was a shadow, and nobody hears of those."
-        if any(one.state.is_final and not one.success for one in run):
+        if any(one.state.is_final and not (one.success or one.is_excused) for one in run):
             if not all(one.state.is_final for one in run):
                 return "The run has not ended. It only counts as failed after its last attempt on every node."
             if not failed:

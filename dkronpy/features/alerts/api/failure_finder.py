@@ -67,7 +67,7 @@ class FailureFinder(ContextUser):
         if not run:
             return None
         failure = JobFailure(_end_time(run), run)
-        failed = any(one.state.is_final and not one.success for one in run)
+        failed = any(one.state.is_final and not (one.success or one.is_excused) for one in run)
         return failure if failed or any(map(failure.is_part_of, self._outages)) else None
 
     def find_blocked(self, at: TimeNs) -> JobFailure | None:

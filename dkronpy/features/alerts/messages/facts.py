@@ -14,7 +14,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 
-_ROLLOUT_REASONS = (Reason.ROLLOUT, Reason.ROLLOUT_STOPPED)
+_ROLLOUT_REASONS = (Reason.ROLLOUT, Reason.ROLLOUT_STOPPED, Reason.NODE_GONE)
 
 
 class LastSuccess(msgspec.Struct, frozen=True):

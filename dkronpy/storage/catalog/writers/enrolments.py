@@ -218,14 +218,15 @@ class EnrolmentWriter(Writer):
 
     # ---- Leaving and revoking.
 
-    async def note_leave(self, node: str, *, by: str, start: str = "") -> None:
+    async def note_leave(self, node: str, *, by: str, start: str = "", on_stop: bool = False) -> None:
         """`start` is the agent's process that stops. The next one brings the node back."""
 
         def make(old: Enrolment | None) -> Enrolment | None:
             if old is None:
                 return None
             presence = replace(old.presence, away_since=old.presence.away_since or self._now())
-            return replace(old, left=old.left or self._now(), presence=presence, start=old.start or start)
+            new = replace(old, left=old.left or self._now(), presence=presence, start=old.start or start)
+            return replace(new, left_on_stop=on_stop and (old.left_on_stop or not old.left))
 
         audit = self._audit_callback(by, AuditAction.LEFT, ObjectKind.NODE, node)
         await self._update(self._keys.enrolment, node, make, audit)

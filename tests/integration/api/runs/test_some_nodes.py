@@ -3,7 +3,10 @@
 import pytest
 
 from dkronpy.core.model.nodes.member import Member, MemberStatus
-from dkronpy.core.model.runs.execution import NodeFilter
+from dkronpy.core.model.records import RunRecord
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, NodeFilter, Reason
+from dkronpy.storage.catalog.keys import encode
+from dkronpy.storage.store.contract import Put
 from tests.integration.api.conftest import create, problem
 from tests.integration.api.jobs.test_stored_chains import apply, chain
 
@@ -70,6 +73,33 @@ async def test_a_drained_node_is_refused(api):
     assert "web1 is drained" in await problem(await api.post(RUN, json={"nodes": ["web1"]}), 400)
 
 
+async def test_a_trial_runs_on_a_drained_node_that_it_names(node, api):
+    assert (await api.post("/v1/nodes/db1/drain")).status == 200
+    job = {"name": "look", "command": "true", "tags": {"role": "db"}}
+    assert "db1 (drained)" in await problem(await api.post("/v1/trials", json={**job, "nodes": "all"}), 409)
+    assert (await api.post("/v1/trials", json={**job, "nodes": ["db1"]})).status == 201
+    assert stored_trigger(node).only == NodeFilter(("db1",), ignores_drains=True)
+
+
+@pytest.mark.parametrize(
+    ("turn", "state"),
+    [
+        ({"node": "web2", "state": ExecutionState.RUNNING, "spool": "s"}, "running"),
+        ({"node": "away", "state": ExecutionState.RUNNING, "spool": "s"}, "waiting"),
+        ({"node": "away"}, "waiting"),
+    ],
+)
+async def test_a_run_that_waits_for_an_absent_node_is_not_shown_as_running(node, api, turn, state):
+    await create(api, tags={"role": "web"})
+    run = node.mirror.definitions["job1"].created + 1
+    later = Execution("job1", run, 1, "web1", ExecutionState.QUEUED, Reason.ROLLOUT, drained_nodes=("web3",))
+    await node.write(Put(node.keys.run("job1", run), encode(RunRecord((Execution("job1", run, 1, **turn), later)))))
+    shown = await (await api.get(f"/v1/jobs/job1/runs/{run}")).json()
+    by_node = {each["node_name"]: each for each in shown["executions"]}
+    assert (shown["state"], by_node[turn["node"]].get("node_is_away", False)) == (state, state == "waiting")
+    assert (by_node["web1"]["drained_nodes"], "node_is_away" in by_node["web1"]) == (["web3"], False)
+
+
 async def test_a_later_step_for_other_machines_runs_as_usual_unless_its_tags_conflict(node, api):
     await apply(api, chain("a", {"name": "b", "tags": {"role": "db"}}, "c", tags={"role": "web"}))
     assert "later step etl-b" in await problem(
@@ -80,7 +110,9 @@ async def test_a_later_step_for_other_machines_runs_as_usual_unless_its_tags_con
     assert stored_trigger(node).only.exempt == ("etl-b",)
 
 
-@pytest.mark.parametrize(("nodes", "only"), [("all", NodeFilter()), (["web1"], NodeFilter(("web1",))), (None, None)])
+@pytest.mark.parametrize(
+    ("nodes", "only"), [("all", NodeFilter()), (["web1"], NodeFilter(("web1",), ignores_drains=True)), (None, None)]
+)
 async def test_a_trial_can_run_on_several_nodes(node, api, nodes, only):
     job = {"name": "uptime", "command": "uptime", "tags": {"role": "web"}}
     await problem(await api.post("/v1/trials", json={**job, "nodes": ["db1"]}), 400, "nodes")

@@ -92,6 +92,7 @@ const REASONS = {
   group_full: 'its concurrency groups were full',
   rollout: 'other nodes went first',
   rollout_stopped: 'the rollout was stopped',
+  node_gone: 'its node was gone before its turn',
   cancelled: 'cancelled before it started',
   deleted: 'the job was deleted while it was waiting',
   disabled: 'the job was disabled, not started yet or expired',
@@ -124,7 +125,8 @@ const WAITING = {
 /** What prevented, delays or ended an execution, in one line; '' if its state, its output and its exit code say it all. */
 export function reasonOf(run) {
   const many = run.count > 1 ? `${run.count} runs: ` : '';
-  if ((run.reason in SKIPS || run.reason === 'rollout_stopped') && run.error) return many + run.error;
+  if ((run.reason in SKIPS || ['rollout_stopped', 'node_gone'].includes(run.reason)) && run.error) return many + run.error;
+  if (run.node_is_away) return 'its node is away';
   if (run.state === 'queued') return WAITING[run.reason] ?? (run.reason ? REASONS[run.reason] ?? run.reason : (ms(run.not_before) > now.value ? `to retry ${relative(run.not_before)}` : 'to retry'));
   if (run.reason) return many + (REASONS[run.reason] ?? run.reason);
   return run.error;

@@ -6,7 +6,7 @@ import { Card } from '../../parts/page.js';
 import { runHref } from '../../parts/runs.js';
 import { exitOf, isOpen, reasonOf, Shown, STATES } from '../../parts/state.js';
 
-/** @typedef {{id: string, job_name: string, run_id: string, node_name: string, attempt: number, state: string, retry_of?: string}} NodeExecution */
+/** @typedef {{id: string, job_name: string, run_id: string, node_name: string, attempt: number, state: string, retry_of?: string, node_is_away?: boolean}} NodeExecution */
 
 const NAMED_NODES = 24;
 const NAMED_REASONS = 5;
@@ -23,7 +23,7 @@ const STAGES = [
 /** The last attempt on each node, by name. A retry on another node takes the place of the one that it repeats. @param {NodeExecution[]} executions */
 export function lastAttempts(executions) {
   const retried = new Set(executions.map((one) => `${one.attempt - 1} ${one.retry_of ?? one.node_name}`));
-  return executions.filter((one) => one.node_name && !retried.has(`${one.attempt} ${one.node_name}`)).sort((a, b) => (a.node_name < b.node_name ? -1 : 1));
+  return executions.filter((one) => one.node_name && !retried.has(`${one.attempt} ${one.node_name}`)).sort((a, b) => a.node_name.localeCompare(b.node_name, 'en', { numeric: true }));
 }
 
 /** @param {NodeExecution} execution */
@@ -36,7 +36,7 @@ async function endEverywhere({ job_name: job, run_id: run }) {
 export function Progress({ nodes, current, mayEnd }) {
   const end = mayEnd && nodes.some(({ state }) => isOpen(state))
     && html`<button type="button" class="button danger" onClick=${() => endEverywhere(nodes[0])}>End on all nodes</button>`;
-  const stages = STAGES.map((stage) => ({ ...stage, nodes: nodes.filter(({ state }) => stage.states.includes(state)) })).filter((stage) => stage.nodes.length);
+  const stages = STAGES.map((stage) => ({ ...stage, nodes: nodes.filter((one) => stage.states.includes(one.node_is_away ? 'queued' : one.state)) })).filter((stage) => stage.nodes.length);
   return html`<${Card} title="Progress on ${nodes.length} nodes" aside=${end} className="progress">
     <div class="split-bar" aria-hidden="true">${stages.map((stage) => html`<span key=${stage.word} style=${{ flex: stage.nodes.length, background: `var(--fill-${stage.tone})` }}></span>`)}</div>
     <ul>${stages.map((stage) => html`<li key=${stage.word}>
