@@ -12,6 +12,7 @@ import time
 from typing import NamedTuple
 
 from dkronpy.cluster.leader.commit import batch_to_operations
+from dkronpy.cluster.leader.statistics import OBSERVATIONS_PER_FLUSH
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.rollout import Rollout
 from dkronpy.core.planner.plan import plan
@@ -47,7 +48,15 @@ class TimedWorld(World):
         if batch is not None:
             self._commit(batch)
             self._carry_out(batch)
+            self._fold_statistics()
         return batch is not None
+
+    def _fold_statistics(self) -> None:
+        """Do what the leader's `StatisticsWriter` does, without which the job's state would keep every duration."""
+        assert self.scheduler is not None
+        figures = self.scheduler.state("patch").figures
+        if figures.observed - self.scheduler.digest_position("patch")[1] >= OBSERVATIONS_PER_FLUSH:
+            self.scheduler.set_digest_position("patch", (figures.origin, figures.observed))
 
 
 def roll_out(nodes: int, at_once: int | str) -> Work:
@@ -58,7 +67,7 @@ def roll_out(nodes: int, at_once: int | str) -> Work:
     world.advance(SECOND)
     world.work = Work()
     world.trigger("patch")
-    while world.store.triggers or world.store.runs:
+    while world.store.triggers or world.store.runs or world.store.run_parts:
         world.advance(SECOND)
     assert sum(execution.success for execution in world.history.values()) == nodes
     return world.work
@@ -74,9 +83,10 @@ def main() -> None:
     medians = [Work(*map(statistics.median, zip(*runs, strict=True))) for runs in zip(*rounds, strict=True)]
     for nodes, work in zip(SIZES, medians, strict=True):
         times = f"{work.planning * 1000:.0f} ms to plan, {work.encoding * 1000:.0f} ms to encode"
-        print(f"{nodes} nodes: {times}, {work.commits:.0f} commits, {work.written / 1e6:.1f} MB")
+        print(f"{nodes} nodes: {times}, {work.commits:.0f} commits, {work.written / 1e6:.2f} MB")
     small, large = (work.planning + work.encoding for work in medians)
-    print(f"{SIZES[1]} nodes cost {large / small:.1f} times as much as {SIZES[0]}")
+    ratios = f"{large / small:.1f} times the time and {medians[1].written / medians[0].written:.1f} times the bytes"
+    print(f"{SIZES[1]} nodes cost {ratios} of {SIZES[0]}")
 
 
 if __name__ == "__main__":

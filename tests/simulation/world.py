@@ -19,7 +19,16 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.member import EXECUTORS_TAG, Member
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, ExecutionStatus, Inventory
-from dkronpy.core.model.records import Backfill, ConcurrencyGroup, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
+from dkronpy.core.model.records import (
+    Backfill,
+    ConcurrencyGroup,
+    Cursor,
+    ImportedRuns,
+    Pause,
+    RunPart,
+    RunRecord,
+    TriggerRecord,
+)
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.batch import Batch
@@ -64,6 +73,8 @@ class Records:
     states: dict[str, JobState] = field(default_factory=dict)
     tombstones: dict[str, int] = field(default_factory=dict)
     runs: dict[tuple[str, int], RunRecord] = field(default_factory=dict)
+    run_parts: dict[ExecutionKey, RunPart] = field(default_factory=dict)
+    """The `runs` already include them, as in a mirror."""
     triggers: dict[tuple[str, int], TriggerRecord] = field(default_factory=dict)
     reports: dict[tuple[str, str], HostReport] = field(default_factory=dict)
     imported: dict[str, ImportedRuns] = field(default_factory=dict)
@@ -263,6 +274,7 @@ class World:
                 dependents={key: record.children for key, record in store.runs.items() if record.children},
                 node_limits=store.node_limits,
                 roster=store.roster,
+                run_parts=[*store.run_parts],
             ),
             epoch=self.epoch,
             rng=self.rng,
@@ -412,6 +424,11 @@ class World:
     def _commit(self, step: Batch) -> None:
         store = self.store
         _apply(store.runs, step.runs)
+        _apply(store.run_parts, parts := step.records_of_kind("runparts"))
+        for key, part in parts.items():
+            if part is not None:
+                run = store.runs[key.run_key]
+                store.runs[key.run_key] = msgspec.structs.replace(run.with_parts([part]), stamp=run.stamp)
         _apply(store.states, step.states)
         _apply(store.triggers, step.triggers)
         _apply(store.notifications, step.records_of_kind("notifications"))

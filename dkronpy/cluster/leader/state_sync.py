@@ -76,7 +76,7 @@ def apply_change(scheduler: SchedulerState, change: RecordChange, *, fires_suspe
                 scheduler.suspended_jobs.discard(name)
             elif fires_suspended:
                 scheduler.suspended_jobs.add(name)
-        case "jobs" | "activity" | "runs":  # most changes
+        case "jobs" | "activity" | "runs" | "runparts":  # most changes
             return False
         case "states":
             if new is None:
@@ -197,6 +197,7 @@ def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs)
         imported={name: runs.value for name, runs in mirror.imported.items()},
         reports={run: report.value for run, report in mirror.host_reports.items()},
         node_limits=mirror.node_limits,
+        run_parts=[*mirror.table(mirror.keys.run_part)],
         roster={name: record.value for name, record in mirror.table(mirror.keys.roster).items()},
         reports_sent=frozenset(run.executions[index].key for run in run_records for index in run.reports_sent),
         group_limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},

@@ -249,6 +249,14 @@ class ImportedRuns(msgspec.Struct, frozen=True, gc=False):
     executions: tuple[Execution, ...]
 
 
+class RunPart(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """An execution that has changed since its run was written. It only counts while the run has this `stamp`."""
+
+    stamp: int
+    execution: Execution
+    is_reported: bool = False
+
+
 class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A run in the store: one record with the executions on all its nodes.
 
@@ -262,6 +270,19 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     reports_sent: tuple[int, ...] = ()
     """The indexes of the `executions` whose reports were delivered or given up, so that the next leader doesn't repeat
     them. The record is not rewritten for this field alone, so a few indexes may be missing."""
+    stamp: int = 0
+    """Names this version of a large run that is in flight, whose changes are stored as `RunPart`s. Otherwise 0."""
+
+    def with_parts(self, parts: Iterable[RunPart]) -> RunRecord:
+        """Return the run as it is now, in one record that no part applies to."""
+        executions = {execution.key: execution for execution in self.executions}
+        reported = {self.executions[index].key: True for index in self.reports_sent}
+        for part in parts:
+            if part.stamp == self.stamp:
+                executions[part.execution.key] = part.execution
+                reported[part.execution.key] = part.is_reported
+        sent = tuple(index for index, key in enumerate(executions) if reported.get(key))
+        return replace(self, executions=tuple(executions.values()), reports_sent=sent, stamp=0)
 
     def unpack(self) -> tuple[Execution, ...]:
         """Return the executions, each with the run's `env` and `origin`."""

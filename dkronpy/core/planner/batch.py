@@ -168,7 +168,7 @@ class Batch:
     triggers: dict[tuple[str, int], TriggerRecord | None] = field(default_factory=dict)
     handled_requests: set[tuple[str, Any]] = field(default_factory=set)
     """The stored requests that the leader has handled and now deletes, as (kind, id)."""
-    records: dict[tuple[str, str], Any] = field(default_factory=dict)
+    records: dict[tuple[str, Any], Any] = field(default_factory=dict)
     """The leader's records of any other kind, by (kind, id)."""
     cursor: Cursor | None = None
     dispatches: list[PendingDispatch] = field(default_factory=list)
@@ -187,7 +187,7 @@ class Batch:
     """Deleted jobs whose history, edits and links are to be deleted up to a time."""
     former_states: dict[str, JobState] = field(default_factory=dict)
     """What the changed states were before this batch."""
-    _runs: dict[tuple[str, int], Run | None] = field(default_factory=dict)
+    changed_runs: dict[tuple[str, int], Run | None] = field(default_factory=dict)
     """The changed runs, from which `finalize` makes their records."""
     _sizes: dict[object, int] = field(default_factory=dict)
     """The bytes of the records, by key."""
@@ -200,7 +200,13 @@ class Batch:
 
     @property
     def changes(self) -> int:
-        return len(self._runs) + len(self.states) + len(self.triggers) + len(self.records) + len(self.handled_requests)
+        return (
+            len(self.changed_runs)
+            + len(self.states)
+            + len(self.triggers)
+            + len(self.records)
+            + len(self.handled_requests)
+        )
 
     @property
     def is_empty(self) -> bool:
@@ -222,7 +228,7 @@ class Batch:
     @property
     def is_closed(self) -> bool:
         """Whether the batch has no room for any result, not even for a further one of the run that has filled it."""
-        run = self._runs.get(self._filled_by)
+        run = self.changed_runs.get(self._filled_by)
         return not (
             self.has_room(Cost.RESULT) or (run is not None and not run.is_complete and self.has_room(Cost.RESULT, run))
         )
@@ -231,10 +237,10 @@ class Batch:
         """Mark the run as changed. Its record is made in `finalize`, so it includes later changes."""
         key = (run.job, run.run_id)
         self._track_size(key, run.size)
-        self._runs[key] = run
+        self.changed_runs[key] = run
 
     def drop_run(self, job: str, run_id: int) -> None:
-        self._runs[job, run_id] = None
+        self.changed_runs[job, run_id] = None
 
     def put_state(self, name: str, state: JobState) -> None:
         self.states[name] = state
@@ -244,19 +250,19 @@ class Batch:
         self._track_size((name, run_id, ""), len(_encode(trigger)))
         self.triggers[name, run_id] = trigger
 
-    def put(self, kind: str, id: str, record: object | None) -> None:
+    def put(self, kind: str, id: object, record: object | None) -> None:
         """Write a record of any other kind, or with None delete it."""
         if record is not None:
             self._track_size((kind, id), len(_encode(record)))
         self.records[kind, id] = record
 
-    def records_of_kind(self, kind: str) -> dict[str, Any]:
+    def records_of_kind(self, kind: str) -> dict[Any, Any]:
         """Return the records of one kind that were given to `put`, by id."""
         return {id: record for (record_kind, id), record in self.records.items() if record_kind == kind}
 
     def finalize(self) -> None:
         """Make the records of the runs, after all decisions."""
-        for key, run in self._runs.items():
+        for key, run in self.changed_runs.items():
             if run is None:
                 self.runs[key] = None
             else:

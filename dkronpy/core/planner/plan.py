@@ -50,7 +50,8 @@ def plan(scheduler: SchedulerState, now: TimeNs, max_changes: int) -> Batch | No
     small_runs_only = scheduler.last_batch_was_full
     scheduler.last_batch_was_full = not small_runs_only and not batch.has_room(Cost.RESULT)
     _start_due_work(scheduler, batch, now, max_changes)
-    scheduler.other_cluster.finish(batch)  # This is last, because it must see every changed job state.
+    scheduler.other_cluster.finish(batch)  # This comes after all decisions: it must see every changed job state.
+    scheduler.run_parts.write(batch, scheduler.cursor.commit + 1, may_split=not scheduler.nodes.has_outdated_server)
     is_heartbeat_due = scheduler.load.limited_by and now - scheduler.last_batch_at >= HEARTBEAT_INTERVAL_NS
     if batch.is_empty and not is_heartbeat_due:
         # Large runs may have been left out, so an empty batch doesn't yet mean that there is nothing to do.

@@ -1,6 +1,6 @@
 """A run as the planner sees it: all executions, on all nodes and with all retries, that were started together.
 
-The store keeps a run as one record, so this module also tracks the record's size."""
+A run must fit into one record of the store, so this module also tracks the record's size."""
 
 from collections.abc import Callable, Iterable
 from itertools import compress, count
@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobStatus
-from dkronpy.core.model.records import RunRecord
+from dkronpy.core.model.records import RunPart, RunRecord
 from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionKey, ExecutionState, NodeResult, Reason
 from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.planner.stored_executions import StoredExecutions
@@ -32,7 +32,7 @@ class Run:
 
     __slots__ = (
         "_brief", "_detailed", "_shared_size", "archived", "concurrency_group", "dependents", "env", "executions",
-        "external", "first", "job", "on_change", "origin", "reports_sent", "run_id",
+        "external", "first", "job", "on_change", "origin", "reports_sent", "run_id", "stamp", "unwritten",
     )  # fmt: skip
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
@@ -56,6 +56,10 @@ class Run:
         """Executions whose result is in the history."""
         self.reports_sent = _NO_KEYS
         """Executions whose reports were delivered or given up."""
+        self.stamp = 0
+        """That of its stored record, while changes may be written as parts."""
+        self.unwritten: dict[ExecutionKey, None] = {}
+        """With a `stamp`, the executions that have changed since the last write."""
         self.on_change: Callable[[Run, Execution | None, Execution | None], None] | None = None
         """Is called with the old and the new record of each execution that changes."""
 
@@ -71,9 +75,12 @@ class Run:
         leader changes before the history has them."""
         executions = tuple(self._stored().executions.values())
         if not self.reports_sent:
-            return RunRecord(executions, self.env, self.origin, self.dependents)
+            return RunRecord(executions, self.env, self.origin, self.dependents, (), self.stamp)
         sent = tuple(compress(count(), map(self.reports_sent.__contains__, self.executions)))
-        return RunRecord(executions, self.env, self.origin, self.dependents, sent)
+        return RunRecord(executions, self.env, self.origin, self.dependents, sent, self.stamp)
+
+    def part(self, key: ExecutionKey) -> RunPart:
+        return RunPart(self.stamp, self._stored().executions[key], key in self.reports_sent)
 
     def encode(self, record: RunRecord) -> bytes:
         """Return the JSON of the current `record`."""
@@ -186,6 +193,8 @@ class Run:
         if self._brief is not None:
             self._brief.put(key, execution)
         self.executions[key] = execution
+        if self.stamp:
+            self.unwritten[key] = None
         self.first = self._find_first()
         self.archived.discard(key)
         if key in self.reports_sent and (old is None or old.without_details != execution.without_details):
@@ -198,9 +207,12 @@ class Run:
         current = self.executions.get(result.key)
         if current is not None and current.without_details == result.without_details:
             self.reports_sent |= {result.key}
+            if self.stamp:
+                self.unwritten[result.key] = None
 
     def remove(self, key: ExecutionKey) -> None:
         old = self.executions.pop(key)
+        self.stamp = 0  # No part can say this.
         self._detailed.remove(key)
         if self._brief is not None:
             self._brief.remove(key)

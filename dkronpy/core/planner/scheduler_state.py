@@ -32,6 +32,7 @@ from dkronpy.core.planner.state.gate_timers import GateTimers
 from dkronpy.core.planner.state.host_reports import HostReportTable
 from dkronpy.core.planner.state.kills import KillTable
 from dkronpy.core.planner.state.purges import PurgeTable
+from dkronpy.core.planner.state.run_parts import RunParts
 from dkronpy.core.planner.state.run_queue import RunQueue
 from dkronpy.core.planner.state.run_table import RunTable
 from dkronpy.core.planner.state.snapshot import SchedulerSnapshot
@@ -93,6 +94,7 @@ class SchedulerState(JobDefinitions):
         self.queue = RunQueue(snapshot.group_limits, snapshot.per_node_groups)
         self.runs = RunTable(self.queue)
         self.gate_timers = GateTimers()
+        self.run_parts = RunParts()
         self.fair_queue = FairQueue()
         self.load = Load(self.inbox, self.runs.execution)
         self.admission = AdmissionControl(self.load, self.runs.destinations, self.runs.waiting_dependents)
@@ -136,6 +138,7 @@ class SchedulerState(JobDefinitions):
             self.add_run(run)
             self.unarchived.extend(execution for execution in executions if execution.state.is_final)
             yield
+        self.run_parts.load(snapshot.run_parts, self.runs)
         was_down = self.timeline.is_due(now - SWEEP_THRESHOLD_NS - 1)
         yield from self.create_sweep(now - (ON_TIME_TOLERANCE_NS if was_down else SWEEP_THRESHOLD_NS))
         for name, backlog in self.backlogs.items():
@@ -231,7 +234,7 @@ class SchedulerState(JobDefinitions):
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
-        if self.runs.slots.runs_to_check or self.runs.slots.lines_to_check:
+        if self.runs.slots.runs_to_check or self.runs.slots.lines_to_check or self.run_parts.void:
             return now
         times = [self.fair_queue.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
         times += (self.gate_timers.next_time, *map(self.next_edit_time, self.upcoming_edits))

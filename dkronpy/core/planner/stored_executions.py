@@ -1,6 +1,6 @@
 """The executions of a run as its record in the store has them.
 
-Each result rewrites the whole record. Only the execution that has changed is prepared and encoded again."""
+Only the execution that has changed is prepared and encoded again."""
 
 from collections.abc import Iterable
 from typing import Final

@@ -14,7 +14,7 @@ from dkronpy import __version__
 from dkronpy.core.model.cluster_zone import ClusterZone
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, last_finished_execution
-from dkronpy.core.model.records import Backfill, Cursor
+from dkronpy.core.model.records import Backfill, Cursor, RunPart
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, OutputChunk, Trigger
 from dkronpy.core.model.runs.files import archive_key
 from dkronpy.core.model.runs.statistics import JobStatistics
@@ -168,10 +168,24 @@ async def _read_store(store: Store, keys: Keys, page: int) -> tuple[dict[str, by
         with suppress(CompactedError):  # The watch has fallen too far behind, or the store has moved.
             stored, revision = await _read_consistent(store, keys, page)
             break
+    stored = fold_run_parts(stored, keys)
     omitted = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is OnBackup.OMITTED}
     markers = (keys.backup_marker, keys.moved_marker)
     kept = (key for key in sorted(stored) if key not in markers and keys.split(key)[0] not in omitted)
     return {key.removeprefix(keys.root): stored[key] for key in kept}, revision
+
+
+def fold_run_parts(stored: Mapping[str, bytes], keys: Keys) -> dict[str, bytes]:
+    """Return the store's values with each run in one record, so that no reader of backups has to know of parts."""
+    values = dict(stored)
+    parts: dict[str, list[RunPart]] = {}
+    for key in stored:
+        if keys.split(key)[0] == keys.run_part.name:
+            part = keys.run_part.decode(values.pop(key))
+            parts.setdefault(keys.run(*part.execution.key.run_key), []).append(part)
+    for key in parts.keys() & values.keys():
+        values[key] = encode(keys.run.decode(values[key]).with_parts(parts[key]))
+    return values
 
 
 async def _read_consistent(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:

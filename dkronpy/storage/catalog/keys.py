@@ -91,6 +91,7 @@ class Keys:
         self.trash = add(NumberedKind("trash", DeletedJob, trash_life_cycle))
         self.old_edit = add(NumberedKind("oldedits", Edit, trash_life_cycle, mirrored=False))
         self.run = add(NumberedKind("runs", records.RunRecord, LOCAL_JOB_LIFE_CYCLE, rename=Rename.run))
+        self.run_part = add(ExecutionKind("runparts", records.RunPart, LOCAL_JOB_LIFE_CYCLE, rename=Rename.run_part))
         # A standby only copies the run requests that are planned for a later time.
         self.trigger = add(
             NumberedKind("triggers", records.TriggerRecord, SHARED_JOB_LIFE_CYCLE, rename=Rename.trigger)

@@ -94,7 +94,7 @@ class StoreRollback:
         """Write back the runs in flight and the waiting triggers, and delete the others, which are finished. Triggers
         that were made after the restore stay."""
         keys = self._keys
-        runs = self._mirror.run_records.copy()
+        runs = dict(self._mirror.run_records)
         for (last_name, run_id), last_run in self._runs.items():
             name = _find_restored_name(last_name, reversals)
             run = _renamed(last_run, reversals, Rename.run)

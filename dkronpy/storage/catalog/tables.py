@@ -15,7 +15,7 @@ from dkronpy.core.model.deleted_job import DeletedJob, trash_name
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NodeLimits
-from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord, TriggerRecord
+from dkronpy.core.model.records import ClusterSettings, Cursor, Epoch, Pause, RunPart, RunRecord, TriggerRecord
 from dkronpy.core.model.references import Reference, find_references, may_have_references
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey
 from dkronpy.core.model.shared_values import with_shared_values
@@ -28,6 +28,7 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.compiler import ScheduleCompiler
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
+from dkronpy.storage.catalog.run_records import RunRecords
 from dkronpy.storage.store.contract import StoreEntry, StoreEvent
 
 _NO_JOB: Final = Job(name="")
@@ -75,7 +76,7 @@ class MirrorTables:
         self.states = self.table(keys.state)
         self.tombstones = self.table(keys.tombstone)
         self.trash = self.table(keys.trash)
-        self.run_records = self.table(keys.run)
+        self.run_records = RunRecords(self.table(keys.run))
         """The runs in flight, by job name and run id."""
         self.triggers = self.table(keys.trigger)
         """The requests to run a job, by job name and run id."""
@@ -224,8 +225,9 @@ class MirrorTables:
         record: Any = None if event.value is None else decode_record(kind, event.key, event.value)
         match kind_name:
             case "runs":
-                run = None if record is None else Versioned(record, event.revision)
-                return self._set_executions(name, rest, _replace(self.run_records, (name, int(rest)), run), run)
+                return self._set_run(name, rest, None if record is None else Versioned(record, event.revision))
+            case "runparts":
+                return self._set_run_part(kind.id(name, rest), record, event.revision)
             case "states":
                 return self._set_state(name, record, event.revision)
             case "jobs":
@@ -330,6 +332,28 @@ class MirrorTables:
             self.unadopted.pop(name, None)
         else:
             self.unadopted[name] = None
+
+    def _set_run(self, job: str, run_id: str, new: Versioned[RunRecord] | None) -> list[RecordChange]:
+        id = job, int(run_id)
+        old = _replace(self._tables["runs"], id, new)
+        with_parts = self.run_records.with_parts
+        return self._set_executions(job, run_id, old and with_parts(id, old), new and with_parts(id, new))
+
+    def _set_run_part(self, key: ExecutionKey, part: RunPart | None, revision: int) -> Sequence[RecordChange]:
+        """Listeners only hear of the executions that a part changes, as if its run had been written."""
+        old = _replace(self.table(self.keys.run_part), key, part and Versioned(part, revision))
+        run = self.table(self.keys.run).get(key.run_key)
+        stamp = 0 if run is None else run.value.stamp
+        applies = part is not None and part.stamp == stamp
+        is_undone = not applies and old is not None and old.value.stamp == stamp  # by a rename or a restore
+        before = self.run_records[key.run_key] if is_undone else None
+        self.run_records.set_part(key, part)
+        if before is not None:
+            return self._set_executions(key.job, str(key.run_id), before, self.run_records[key.run_key])
+        if run is None or part is None or not applies:
+            return ()
+        changed = msgspec.structs.replace(run.value, executions=(part.execution,))
+        return self._set_executions(key.job, str(key.run_id), None, Versioned(changed, revision))
 
     def _set_executions(
         self, job: str, run_id: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None

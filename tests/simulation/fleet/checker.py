@@ -90,7 +90,7 @@ class Fleet(Absences):
         for key in (each.dispatch.key for each in step.dispatches if each.spool):
             before = self.store.runs.get(key.run_key)
             if before is not None and key.attempt == 1 and self.rollouts[key.run_key]:
-                self._check_goes_on(key, Run(before.unpack()), Run(step.runs.get(key.run_key, before).unpack()))
+                self._check_goes_on(key, Run(before.unpack()), self.scheduler.runs[key.run_key])
         super()._commit(step)
 
     def _check_goes_on(self, key, before, after):

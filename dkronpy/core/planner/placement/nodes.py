@@ -7,7 +7,7 @@ from dkronpy.core.planner.batch import Batch
 from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.roster import NodeRoster
 from dkronpy.core.planner.placement.start_failures import StartFailures
-from dkronpy.core.planner.placement.targeting import CandidateNodes
+from dkronpy.core.planner.placement.targeting import EXPECTED_STATUSES, CandidateNodes
 from dkronpy.core.values.units import TimeNs
 
 
@@ -27,6 +27,8 @@ class PlannerNodes:
         self.candidates = CandidateNodes()
         """The nodes that tags pick from in the current plan."""
         self.start_failures = StartFailures()
+        self.has_outdated_server = False
+        """Whether a server of an earlier release may read the store, or become the leader."""
 
     def deprioritized(self, job: str, now: TimeNs) -> set[str]:
         """Return the nodes that get the job's runs only if no others fit."""
@@ -38,6 +40,8 @@ class PlannerNodes:
         members = with_limits(self.roster.members, self.limits.by_node)
         if self.candidates.is_current(members, self.drained, self.spools):
             return None
+        servers = (member for member in members if member.is_server and member.status in EXPECTED_STATUSES)
+        self.has_outdated_server = any(server.is_outdated for server in servers)
         before = self.candidates
         self.candidates = CandidateNodes(members, self.drained, self.spools)
         self.limits.forget_unknown_nodes(self.candidates, now)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.records import RunRecord, TriggerRecord
+from dkronpy.core.model.records import RunPart, RunRecord, TriggerRecord
 from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, SharedContext, TriggerOrigin
 from dkronpy.core.schedule.parser import depends_on_job
 from dkronpy.core.values.units import TimeNs
@@ -85,6 +85,9 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         executions = tuple(map(self.execution, run.executions))
         origin = run.origin and self.trigger(run.origin)
         return replace(run, executions=executions, origin=origin, children=self.names(run.children))
+
+    def run_part(self, part: RunPart) -> RunPart:
+        return replace(part, execution=self.execution(part.execution))
 
     def execution(self, execution: Execution) -> Execution:
         origin = execution.origin and self.trigger(execution.origin)

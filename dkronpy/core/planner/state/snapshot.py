@@ -42,6 +42,8 @@ class SchedulerSnapshot(msgspec.Struct, frozen=True):
     reports: Mapping[tuple[str, str], HostReport] = {}
     """What hosts have reported about external runs, by job and id."""
     node_limits: Mapping[str, NodeLimits] = {}
+    run_parts: Collection[ExecutionKey] = ()
+    """The keys of the `RunPart`s. The `executions` already include what they say."""
     roster: Mapping[str, KnownNode] = {}
     reports_sent: frozenset[ExecutionKey] = frozenset()
     """Executions whose reports (mails, webhooks) were delivered or given up."""
