@@ -95,7 +95,7 @@ def test_other_jobs_overtake_the_retries_that_an_outage_has_left(outage: str, li
 def test_retries_that_move_to_another_node_do_not_flood_it() -> None:
     world = WaveWorld()
     world.drained.add("n2")
-    world.fail_jobs(replace(FAILING, tags={}, retry=RetryPolicy(20 * SECOND, on=RetryTarget.ANY)))
+    world.fail_jobs(replace(FAILING, tags={}, every_node=False, retry=RetryPolicy(20 * SECOND, on=RetryTarget.ANY)))
     world.drained.symmetric_difference_update({"n1", "n2"})
     world.starts["n2"] = 3
     world.interrupt("leader")

@@ -162,7 +162,8 @@ class CandidateNodes:
 
     def is_current(self, members: Sequence[Member], drained: Collection[str], reachable: Collection[str]) -> bool:
         """Return whether the nodes have not changed."""
-        return self._members == members and self._drained == set(drained) and self._sessions == [*reachable]
+        has_same_members = self._members is members or self._members == members
+        return has_same_members and self._drained == set(drained) and self._sessions == [*reachable]
 
     def changed_since(self, before: CandidateNodes) -> set[str]:
         """Return the nodes that are new, have changed, or were drained or put back into service."""
