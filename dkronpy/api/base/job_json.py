@@ -9,6 +9,7 @@ from dkronpy.api.base.schemas import describe_job
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.hidden_options import mask_hidden_options
 from dkronpy.core.planner.timing.early_fires import early_fires
 from dkronpy.core.planner.timing.fires import readable_schedule
@@ -107,7 +108,7 @@ class JobJsonCache:
             children=self._mirror.dependents.get(job.name, set()) - hidden,
             next=None if is_spent(self._mirror, job) else cached.next,
             running=len(runs),
-            waiting=sum(run.is_waiting or run.awaits_slot or run.is_unsent for run in runs),
+            waiting=sum(run.state is ExecutionState.QUEUED or run.is_unsent for run in runs),
             blocked_by=find_blocking_ancestors(self._mirror, job) - hidden,
         )
         for extra in self._extras:

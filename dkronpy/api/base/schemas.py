@@ -104,7 +104,7 @@ class JobStateSchema(TypedDict):
     running: int
     """Executions that have not ended."""
     waiting: int
-    """How many of the `running` executions wait for their turn or for a node."""
+    """How many of the `running` executions wait for their turn, for a node or for their retry."""
     missed_count: Int64
     """Runs that should have started but could not: there was no node for them, or it was too late."""
     last_missed: Timestamp | None

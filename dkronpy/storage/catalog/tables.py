@@ -341,7 +341,7 @@ class MirrorTables:
 
     def _set_run_part(self, key: ExecutionKey, part: RunPart | None, revision: int) -> Sequence[RecordChange]:
         """Listeners only hear of the executions that a part changes, as if its run had been written."""
-        old = _replace(self.table(self.keys.run_part), key, part and Versioned(part, revision))
+        old = _replace(self.table(self.keys.run_part), key, None if part is None else Versioned(part, revision))
         run = self.table(self.keys.run).get(key.run_key)
         stamp = 0 if run is None else run.value.stamp
         applies = part is not None and part.stamp == stamp
