@@ -1,6 +1,6 @@
 """The tables of the mirror: the store's decoded records by kind, and the indexes that are derived from them."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import zip_longest
 from typing import Any, Final
@@ -28,7 +28,6 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.compiler import ScheduleCompiler
 from dkronpy.storage.catalog.keys import Keys
 from dkronpy.storage.catalog.kinds import AnyKind, RecordKind
-from dkronpy.storage.catalog.run_records import RunRecords
 from dkronpy.storage.store.contract import StoreEntry, StoreEvent
 
 _NO_JOB: Final = Job(name="")
@@ -64,6 +63,40 @@ def decode_record[Record](kind: RecordKind[Any, Record], key: str, value: bytes)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         fix = "if a Dkron 1 keeps its keys there, choose another keyspace"
         raise ForeignValueError(f"{key} in the store is not dkronpy's ({error}): {fix}") from error
+
+
+class RunRecords(Mapping[tuple[str, int], Versioned[RunRecord]]):
+    """The runs by job name and run id, each with its parts. The revision is that of the run's own record."""
+
+    def __init__(self, stored: Mapping[tuple[str, int], Versioned[RunRecord]]) -> None:
+        self._stored = stored
+        self._parts: dict[tuple[str, int], dict[ExecutionKey, RunPart]] = {}
+
+    def __getitem__(self, id: tuple[str, int]) -> Versioned[RunRecord]:
+        return self.with_parts(id, self._stored[id])
+
+    def __contains__(self, id: object) -> bool:
+        return id in self._stored
+
+    def __iter__(self) -> Iterator[tuple[str, int]]:
+        return iter(self._stored)
+
+    def __len__(self) -> int:
+        return len(self._stored)
+
+    def with_parts(self, id: tuple[str, int], stored: Versioned[RunRecord]) -> Versioned[RunRecord]:
+        if not stored.value.stamp:
+            return stored
+        return Versioned(stored.value.with_parts(self._parts.get(id, {}).values()), stored.revision)
+
+    def set_part(self, key: ExecutionKey, part: RunPart | None) -> None:
+        parts = self._parts.setdefault(key.run_key, {})
+        if part is None:
+            parts.pop(key, None)
+        else:
+            parts[key] = part
+        if not parts:
+            del self._parts[key.run_key]
 
 
 class MirrorTables:
