@@ -137,7 +137,8 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
     ]
     query = options("sql", url="mysql://127.0.0.1:1/a", statement=value + "'" + "\\'" * 30_000)
     lines = send("PUT /jobs/slow", job(executor_config={"script": "a\n" + "; set -a" * 7000 + NUMBER}))
-    yield "variables and several lines", [*calls, query, lines]
+    patterns_of_like = options("sql", url="mysql://127.0.0.1:1/a", statement=f" LIKE 'select {value}' ||" * 2500)
+    yield "variables and several lines", [*calls, query, patterns_of_like, lines]
     patterns = (NUMBER + "[a-\uffff]" * 1900, f"(?i){NUMBER}" + "[a-\uffff]" * 40, NUMBER + "[aя1]" * 1900)
     http = [options("http", method="GET", url="http://127.0.0.1:1/", expectBody=pattern) for pattern in patterns]
     yield "regular expressions: compiling", http

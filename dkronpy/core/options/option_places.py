@@ -27,7 +27,7 @@ def fill_option(executor: PluginDescription, config: Mapping[str, str], option: 
     """Return a hosted executor's option, or one of its items, with its values. Raises ValueError."""
     layout = _find_layout(executor, config, option, text)
     if layout.rest is Place.SQL:
-        return values.fill(text, layout, only_secrets=True)  # The executor binds the variables.
+        return text  # The executor knows the database, and how it takes each value.
     filled = values.fill(text, layout)
     # A manifest is JSON, but its fields are names, too.
     return values.fill(text, layouts.of_body(text, otherwise=_NAME)) if layout is _NAME else filled

@@ -88,6 +88,7 @@ def list_escaped_forms(secret: str) -> set[str]:
     value = Value(secret, source=Source.SECRET)
     places = (Place.URL_VALUE, Place.FORM_VALUE, Place.JSON_STRING)
     forms = {*(put(value, place) for place in places), html.escape(secret)}
+    forms |= {text.replace("'", "''") for text in (secret, secret.replace("\\", "\\\\"))}  # in SQL
     return (forms | {unquote(secret)} if _is_percent_encoded(secret) else forms) - {secret}
 
 
@@ -234,7 +235,7 @@ TABLE: Final[Mapping[Place, Mapping[Source, Rule]]] = {
     Place.XML: _row(Rule("escaped", _escape_xml), Rule("escaped, unless it is XML", _escape_xml_once)),
     Place.CDATA: _row(_CDATA, _CDATA),
     # The executor gets the statement with its placeholders, and the values beside it.
-    Place.SQL: _row(Rule("bound", _as_it_is), Rule("bound", _as_it_is), secret=_AS_IT_IS),
+    Place.SQL: _row(Rule("bound", _as_it_is), Rule("bound", _as_it_is), secret=Rule("escaped in quotes", _as_it_is)),
     Place.ENV: _row(_AS_IT_IS, _AS_IT_IS, file=_AS_IT_IS),
     Place.ENV_URL_VALUE: _row(_ENCODED, _ENCODED_ONCE, file=_ENCODED_ONCE),
     Place.TEXT: _row(_AS_IT_IS, _AS_IT_IS),

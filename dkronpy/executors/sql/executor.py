@@ -1,6 +1,7 @@
 """The `sql` executor: runs a job's statement in a transaction, prints the rows, and checks the option `fail_if`."""
 
 import csv
+import itertools
 import operator
 import re
 import sys
@@ -19,8 +20,10 @@ from dkronpy.core.values.placeholders import PLACEHOLDER_PATTERN, has_placeholde
 from dkronpy.executors._output import write_output
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
 from dkronpy.executors.sql import transaction as base
+from dkronpy.executors.sql.quoting import Dialect
+from dkronpy.executors.sql.statement import Statement
 from dkronpy.executors.sql.transaction import ChangeCount, Row, RowResult, SqlTransaction
-from dkronpy.executors.sql.variables import Statement, split_statement
+from dkronpy.executors.sql.variables import split_statement
 from dkronpy.plugins.options import Secret
 from dkronpy.util.spreadsheets import escape_formulas
 
@@ -109,8 +112,22 @@ def _format_csv_cell(value: Any) -> str:
 class JsonRowFormatter(RowFormatter):
     """Formats each row as a JSON object on one line."""
 
+    def __init__(self, columns: Sequence[str]) -> None:
+        super().__init__(_number_repeated(columns))
+
     def _format_row(self, row: Row) -> str:
         return _JSON_ENCODER.encode(dict(zip(self._columns, map(_to_json_value, row), strict=True))).decode() + "\n"
+
+
+def _number_repeated(columns: Sequence[str]) -> list[str]:
+    """Return a different name for each column. After `id` come `id_2` and `id_3`, unless other columns have these."""
+    names: dict[str, None] = {}
+    for column in columns:
+        numbered = (
+            name for number in itertools.count(2) if (name := f"{column}_{number}") not in columns and name not in names
+        )
+        names[next(numbered) if column in names else column] = None
+    return [*names]
 
 
 def _to_json_value(value: Any) -> Any:
@@ -218,7 +235,7 @@ class FailConditionCheck:
         self._column_index: int | None = None
         self._problem = ""
         if self._condition is not None and (name := self._condition.column) != _ROW_COUNT_NAME:
-            names = [column.lower() for column in columns]
+            names = [column.lower() for column in _number_repeated(columns)]
             if name.lower() not in names:
                 hint = f"the columns are {', '.join(columns)}" if columns else "the statement returns no rows"
                 raise Failed(f"fail_if: there is no column {name}: {hint}")
@@ -245,7 +262,7 @@ class FailConditionCheck:
 
 # ---- The job's options.
 
-MODULES_BY_SCHEME: Final = {
+MODULES_BY_SCHEME: Final[Mapping[str, Dialect]] = {
     "sqlite": "sqlite",
     "postgresql": "postgresql",
     "postgres": "postgresql",
@@ -280,7 +297,7 @@ class SqlOptions(ExecutorOptions, frozen=True):
         self.split_statement()
 
     def split_statement(self) -> Statement:
-        return split_statement(self.statement, is_mysql=MODULES_BY_SCHEME.get(self.url.partition(":")[0]) == "mysql")
+        return split_statement(self.statement, MODULES_BY_SCHEME.get(self.url.partition(":")[0], ""))
 
     @property
     def limits_rows(self) -> bool:
@@ -304,7 +321,7 @@ class Sql(Executor[SqlOptions]):
         if name in _DRIVER_PACKAGES and (missing := missing_package(_DRIVER_PACKAGES[name], name)):
             raise Failed(missing)
         try:
-            statement = self.options.split_statement().bind(self.context.variables, self.context.types)
+            statement = self.options.split_statement().bind(self.context.values)
         except ValueError as error:
             raise Failed(str(error)) from error
         transaction: SqlTransaction

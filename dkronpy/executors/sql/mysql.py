@@ -12,8 +12,8 @@ from asyncmy.cursors import SSCursor
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
 from dkronpy.executors.sql.mysql_words import find_changed_tables, split_statements
+from dkronpy.executors.sql.statement import Statement
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
-from dkronpy.executors.sql.variables import Statement
 from dkronpy.storage.history.mysql.history import connect_options
 from dkronpy.util.tasks import shielded
 
@@ -21,6 +21,7 @@ _INCOMPLETE_ROLLBACK_CODE: Final = 1196
 _DEADLOCK_CODE: Final = 1213
 _NO_SAVEPOINT_CODE: Final = 1305
 _READ_ONLY_CODE: Final = 1792
+_CASTS: Final = {"date": "DATE", "time": "TIME(6)"}
 _TABLES_WITHOUT_TRANSACTIONS_SQL: Final = """
     SELECT table_name FROM information_schema.tables JOIN information_schema.engines USING (engine)
     WHERE transactions = 'NO' AND lower(table_name) IN %(names)s
@@ -40,6 +41,10 @@ async def transaction(options: SqlOptions) -> AsyncGenerator[SqlTransaction]:
         raise base.make_failure("MySQL", _error_text(error)) from error
     except (OSError, ValueError) as error:
         raise base.make_failure("MySQL", error) from error
+
+
+def _mark(cast: str) -> str:
+    return f"CAST(? AS {_CASTS.get(cast, 'DATETIME(6)')})" if cast else "?"
 
 
 def _error_text(error: Exception) -> object:
@@ -129,10 +134,11 @@ class _MysqlTransaction(SqlTransaction):
         names = [f"@dkron_{index}" for index in range(len(statement.parameters))]
         async with self._connection.cursor() as cursor:
             for name, parameter in zip(names, statement.parameters, strict=True):
-                # MySQL converts a text with a fraction itself, without the loss of a float.
-                value = parameter.value if parameter.type == "number" else parameter.typed_value
-                await cursor.execute(f"SET {name} = %s", (value,))
-            await cursor.execute("PREPARE dkron FROM %s", (statement.render(),))
+                await cursor.execute(f"SET {name} = %s", (parameter.typed_value,))
+            sql = statement.render(lambda index: _mark(statement.parameters[index].cast))
+            # From a literal, MySQL would lose the characters that take four bytes.
+            await cursor.execute("SET @dkron = %s", (sql,))
+            await cursor.execute("PREPARE dkron FROM @dkron")
         return f"EXECUTE dkron USING {', '.join(names)}"
 
     async def count_rows(self, reported: int | None) -> int | None:

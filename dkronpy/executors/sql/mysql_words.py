@@ -1,4 +1,4 @@
-"""Reads a job's SQL before it runs on MySQL, which can't count or undo the changes of every statement."""
+"""Reads a job's SQL before it runs on MySQL, which can't count or undo every change, and reads `||` as OR."""
 
 import re
 from itertools import groupby, pairwise, takewhile
@@ -14,6 +14,7 @@ _WORD_PATTERN: Final = re.compile(
 )
 _CHANGING_VERBS: Final = frozenset({"insert", "update", "delete", "replace"})
 _WORDS_AFTER_TABLES: Final = frozenset({"(", "select", "set", "where"})
+_CONDITION_WORDS: Final = frozenset({*"=<>!(.", "between", "exists", "in", "is", "like", "not", "regexp"})
 
 
 def split_statements(sql: str) -> list[list[str]]:
@@ -36,3 +37,13 @@ def find_changed_tables(sql: str) -> list[str]:
                 names += [name.strip("`") for name in tables]
                 break
     return names
+
+
+def joins_with_pipes(sql: str) -> bool:
+    """Return whether `||` stands before a text, after `'%'`, or beside a parameter without a condition after it."""
+    words = [word for statement in split_statements(sql) for word in (*statement, ";")] + [";"] * 2
+    return any(
+        right[0] in "'\"" or left == "'%'" or ("?" in (left, right) and not {right, after} & _CONDITION_WORDS)
+        for left, first, second, right, after in zip(*(words[start:] for start in range(5)), strict=False)
+        if first == second == "|"
+    )

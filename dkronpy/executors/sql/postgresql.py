@@ -11,8 +11,9 @@ from asyncpg.transaction import Transaction as Changes
 
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
+from dkronpy.executors.sql.postgresql_types import INFERRED, list_typings, takes_number_for_interval
+from dkronpy.executors.sql.statement import Statement
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
-from dkronpy.executors.sql.variables import Statement
 from dkronpy.util.tls.outgoing import explain_connection_error
 
 _TIMEOUT_SECONDS: Final = 30  # for opening and for closing a connection
@@ -20,6 +21,14 @@ _SERVER_PATTERN: Final = re.compile(r"\w+://(?:[^/?#]*@)?([^/?#@]+)(?:[/?][^@]*)
 """Finds the host and port in a URL. It doesn't match if a later @ shows that they could be part of a password."""
 _NEEDS_AUTOCOMMIT_ERRORS: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.InvalidTransactionTerminationError)
 """Inside a transaction, VACUUM and procedures that commit by themselves fail with these errors."""
+_TYPE_ERRORS: Final = (
+    asyncpg.AmbiguousFunctionError,
+    asyncpg.CannotCoerceError,
+    asyncpg.DataError,
+    asyncpg.DatatypeMismatchError,
+    asyncpg.UndefinedFunctionError,
+)
+_PARAMETER_PATTERN: Final = re.compile(r"\$([0-9]+)")
 
 _CHANGE_COUNTERS_SQL: Final = """
     SELECT coalesce(sum(n_tup_ins), 0), coalesce(sum(n_tup_upd), 0), coalesce(sum(n_tup_del), 0)
@@ -83,9 +92,9 @@ class _PostgresTransaction(SqlTransaction):
         (counters,) = await self._fetch(_CHANGE_COUNTERS_SQL)
         return [int(value) for value in counters]
 
-    async def _fetch(self, query: str) -> Sequence[Row]:
+    async def _fetch(self, query: str, *values: str | None) -> Sequence[Row]:
         # A pooler may give the session to other clients later, so the prepared statement must have no name.
-        return [tuple(row) for row in await (await self._connection.prepare(query, name="")).fetch()]
+        return [tuple(row) for row in await (await self._connection.prepare(query, name="")).fetch(*values)]
 
     async def count_rows(self, reported: int | None) -> int | None:
         if self._counters_before is None:
@@ -112,15 +121,42 @@ class _PostgresTransaction(SqlTransaction):
         return ChangeCount(int(count) if count.isdecimal() else None)
 
     async def _render(self, statement: Statement) -> str:
-        """Return SQL whose parameters are texts, which the server converts to the types that it expects there."""
-        # Beside a whole number, the server would expect another one.
-        casts = ["::numeric" if each.type == "number" and not each.is_quoted else "" for each in statement.parameters]
-        sql = statement.render(lambda index: f"${index + 1}{casts[index]}")
+        """Return SQL whose parameters are texts, which the server converts to the first types that fit. Nothing of the
+        statement runs for that."""
         if not statement.parameters:
-            return sql
+            return statement.render()
+        errors: list[Exception] = []
+        for typing in list_typings(statement.parameters):
+            try:
+                types = await self._complete_types(statement, typing)
+            except _TYPE_ERRORS as error:
+                errors.append(error)
+                continue
+            if not takes_number_for_interval(statement, types):
+                return statement.render(lambda index, types=types: _cast(index, types[index]))
+        raise errors[0]
+
+    async def _complete_types(self, statement: Statement, types: list[str]) -> Sequence[str]:
+        """Let the server infer the missing types, and check that the values have them. Where any type would do, as in
+        `concat`, the value is text."""
+        while True:
+            try:
+                async with self._connection.transaction():  # a savepoint, or an error would end the transaction
+                    names = await self._ask_for_types(statement, types)
+                    checks = ", ".join(f"{_cast(index, name)} IS NULL" for index, name in enumerate(names))
+                    await self._fetch(f"SELECT {checks}", *(each.value for each in statement.parameters))
+                    return names
+            except asyncpg.IndeterminateDatatypeError as error:
+                number = _PARAMETER_PATTERN.search(str(error))
+                if number is None or types[index := int(number[1]) - 1] != INFERRED:
+                    raise
+                types[index] = "text"
+
+    async def _ask_for_types(self, statement: Statement, types: Sequence[str]) -> Sequence[str]:
+        sql = statement.render(lambda index: f"${index + 1}{types[index] and '::'}{types[index]}")
         ids = ",".join(str(type.oid) for type in (await self._connection.prepare(sql, name="")).get_parameters())
-        ((types,),) = await self._fetch(f"SELECT ARRAY(SELECT format_type(unnest('{{{ids}}}'::oid[]), -1))")
-        return statement.render(lambda index: f"CAST(${index + 1}::text AS {types[index]})")
+        ((names,),) = await self._fetch(f"SELECT ARRAY(SELECT format_type(unnest('{{{ids}}}'::oid[]), -1))")
+        return names
 
     async def commit(self) -> None:
         if not self._connection.is_in_transaction():
@@ -134,7 +170,13 @@ class _PostgresTransaction(SqlTransaction):
             raise
 
 
-async def _fetch_batches(prepared: asyncpg.PreparedStatement, values: Sequence[str]) -> AsyncIterator[Sequence[Row]]:
+def _cast(index: int, type: str) -> str:
+    return f"CAST(${index + 1}::text AS {type})"
+
+
+async def _fetch_batches(
+    prepared: asyncpg.PreparedStatement, values: Sequence[str | None]
+) -> AsyncIterator[Sequence[Row]]:
     cursor = await prepared.cursor(*values)
     while batch := await cursor.fetch(FETCH_BATCH_ROWS):
         yield [tuple(row) for row in batch]

@@ -5,6 +5,7 @@ import re
 import sqlite3
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
+from decimal import Decimal
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -12,8 +13,8 @@ from typing import Final
 from dkronpy.executors.contract import Failed
 from dkronpy.executors.sql import transaction as base
 from dkronpy.executors.sql.executor import SqlOptions
+from dkronpy.executors.sql.statement import SqlParameter, Statement
 from dkronpy.executors.sql.transaction import FETCH_BATCH_ROWS, ChangeCount, Row, RowResult, SqlTransaction
-from dkronpy.executors.sql.variables import SqlParameter, Statement
 from dkronpy.util.tasks import shielded
 
 _BUSY_TIMEOUT_SECONDS: Final = 10
@@ -47,12 +48,20 @@ def _open(name: str) -> sqlite3.Connection:
     return connection
 
 
-def _to_value(parameter: SqlParameter) -> str | float:
+def _mark(parameter: SqlParameter) -> str:
+    """SQLite has functions in place of `date '…'` and the like."""
+    function = parameter.cast if parameter.cast in ("date", "time") else "datetime"
+    return f"{function}(?)" if parameter.cast else f"?{parameter.suffix}"
+
+
+def _to_value(parameter: SqlParameter) -> str | float | None:
     """Return a number for a value without a type that reads back the same. To SQLite, any text is more than a
     number."""
-    text = parameter.value
+    text = parameter.value or ""
     if parameter.type or parameter.is_quoted or len(text) > _MAX_NUMBER_CHARS or not _NUMBER_PATTERN.fullmatch(text):
-        return parameter.typed_value
+        if not isinstance(value := parameter.typed_value, Decimal):
+            return value
+        return float(value) if parameter.type == "number" else text  # An integer may be too large for SQLite.
     return float(text) if "." in text else int(text)
 
 
@@ -73,7 +82,8 @@ class _SqliteTransaction(SqlTransaction):
 
     async def execute(self, statement: Statement) -> RowResult | ChangeCount:
         cursor = self._cursor
-        sql, values = statement.render(), [*map(_to_value, statement.parameters)]
+        sql = statement.render(lambda index: _mark(statement.parameters[index]))
+        values = [*map(_to_value, statement.parameters)]
         try:
             await self._run_in_thread(cursor.execute, sql, values)
         except sqlite3.OperationalError as error:

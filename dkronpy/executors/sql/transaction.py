@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from dkronpy.executors.contract import Failed
-from dkronpy.executors.sql.variables import Statement
+from dkronpy.executors.sql.statement import Statement
 
 FETCH_BATCH_ROWS: Final = 1000
 

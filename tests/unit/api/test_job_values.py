@@ -77,7 +77,7 @@ def test_accepts(fields):
         ({"command": "a", "cwd": "/srv/$ID"}, "cwd", "cd in the command"),
         ({"command": "a", "cwd": "~ann"}, "cwd", "write the path"),
         (hosted("sql", url="sqlite:a", statement="SELECT '$ID'"), "statement", "write {{var: ID}}"),
-        (hosted("sql", url="sqlite:a", statement="SELECT '%{{var: ID}}'"), "statement", "concat"),
+        (hosted("sql", url="sqlite:a", statement="DELETE FROM {{var: ID}}"), "statement", "name itself"),
         (hosted("sql", url="mysql://{{var: ID}}/a", statement="SELECT 1"), "url", "host"),
         (hosted("ssh", host="{{var: ID}}", command="a"), "host", "host"),
         (hosted("ssh", host="a", command="rm {{var: ID}}"), "command", '"$ID"'),

@@ -156,3 +156,19 @@ def test_no_rows():
     assert written("csv", []) == "id,name,ok,data,price\n"
     assert written("json", []) == ""
     assert written("table", []).startswith("id  name  ok  data  price\n--")
+
+
+@pytest.mark.parametrize(
+    "condition", ["a LIKE ? || '%'", "a LIKE '%' || lower(?)", "? || '-x' = a", "a = b || ?", "a = ? || b", "a = ?||?"]
+)
+def test_mysql_refuses_pipes_that_join_texts(condition):
+    statement = f"DELETE FROM t WHERE {condition}".replace("?", "{{var: A}}")
+    SqlOptions(url="postgresql://db/a", statement=statement)
+    with pytest.raises(ValueError, match="concat"):
+        SqlOptions(url="mysql://db/a", statement=statement)
+
+
+@pytest.mark.parametrize("condition", ["a = ? || b = 1", "a = ? || (b)", "a = ? || t.b IS NULL", "a = ? AND b = '||'"])
+def test_mysql_takes_pipes_between_conditions(condition):
+    options = SqlOptions(url="mysql://db/a", statement=f"DELETE FROM t WHERE {condition}".replace("?", "{{var: A}}"))
+    assert options.split_statement().render() == f"DELETE FROM t WHERE {condition}"
