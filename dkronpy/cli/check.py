@@ -163,8 +163,9 @@ def _report_run(
         result = worst_status((result, CheckStatus.UNKNOWN))
     remark = ", a run was missed since" if overdue else ""
     problem_status, problem_remark = _find_ongoing_problem(job)
+    is_outlived = newest["state"] == "success" and job["status"] == "failed" and not overdue
     # A failed run already explains the outage, so it is only mentioned after a success or if a parent blocks the job.
-    if problem_remark and (result is CheckStatus.OK or job.get("blocked_by")):
+    if problem_remark and (result is CheckStatus.OK or is_outlived or job.get("blocked_by")):
         outdated = job.get("check") and problem_status is CheckStatus.CRITICAL
         result = worst_status((result, CheckStatus.UNKNOWN if outdated else problem_status))
         remark = problem_remark

@@ -23,6 +23,8 @@ def describe_job_state(job: Job) -> str:
         return f"disabled (pruned from {job['applied_set']})"
     if job["disabled"]:
         return f"disabled (not in {removed})" if (removed := job.get("removed_from")) else "disabled"
+    if (outage := job.get("outage")) and outage["problem"] == "failed" and "failed" not in job["status"]:
+        return "failed"  # Its run has not ended, because the retry waits.
     return "waiting" if waiting and "failed" not in job["status"] else describe_idle_state(job)
 
 

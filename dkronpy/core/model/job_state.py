@@ -18,7 +18,8 @@ from dkronpy.core.values.units import DurationNs, TimeNs
 
 
 class JobStatus(StrEnum):
-    """The result of a job's newest finished run. A run that should have started but could not counts as failed."""
+    """The result of a job's newest finished run. A run that should have started but could not counts as failed. A
+    success doesn't replace a failure with other parameters."""
 
     UNTRIGGERED = ""
     """No run has finished yet."""
@@ -104,6 +105,8 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by hand keeps the time of the run before it, so that a rerun of the failed night can still mend the job."""
     status_for_past: bool = False
     """Whether that run made up for a past time. A run for a later time then replaces it, even if that began first."""
+    status_work: str = ""
+    """The `RunWork.key` of that run, if it has succeeded."""
     check: CheckStatus = CheckStatus.NONE
     """The worst Nagios status of that run. It is empty if the job is not a monitoring check."""
     purge: TimeNs = 0

@@ -129,7 +129,7 @@ class OutageKind(StrEnum):
     """What is wrong with a job, or with the cluster."""
 
     FAILED = "failed"
-    """A run failed after its retries."""
+    """A run failed after its retries, or its retry has to wait."""
     MISSED = "missed"
     """A fire did not run."""
     LATE = "late"
@@ -150,6 +150,23 @@ SLOW_OUTAGE_KINDS: Final = (OutageKind.LATE, OutageKind.LONG)
 def shorten_nodes(nodes: Sequence[str]) -> tuple[str, ...]:
     """Return the nodes as an `Outage` keeps them."""
     return (*nodes[:_MAX_NAMED_NODES], "") if len(nodes) > _MAX_NAMED_NODES else tuple(nodes)
+
+
+class FailedWork(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The values with which a run has failed, and no later one has succeeded. `RunWork` explains the keys."""
+
+    key: str = ""
+    exact_key: str = ""
+    label: str = ""
+    """The values that differ from the defaults, such as `REGION=north`, without those that look like secrets."""
+    is_scheduled: bool = False
+    """Whether the job runs with these values by itself."""
+    run_id: int = 0
+    time: TimeNs = 0
+    """The `chain_time` of the run. A rerun for an earlier time doesn't resolve the failure."""
+    noticed: TimeNs = 0
+    is_overtaken: bool = False
+    """Whether a newer run has succeeded with other values."""
 
 
 class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -202,6 +219,18 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     undone: tuple[str, ...] = ()
     """Like `where`, further nodes that have yet to succeed: a rollout has skipped them, or the newest run has left them
     out."""
+    work: tuple[FailedWork, ...] = ()
+    """What has yet to succeed, the newest failure last. It is empty if the failed runs had no variables."""
+
+    @property
+    def label(self) -> str:
+        """The values of the newest failure that differ from the defaults."""
+        return self.work[-1].label if self.work else ""
+
+    @property
+    def spares_schedule(self) -> bool:
+        """Whether only requests with values of their own have failed, and the job has succeeded since."""
+        return bool(self.work) and all(one.is_overtaken and not one.is_scheduled for one in self.work)
 
     @property
     def concerns_job(self) -> bool:

@@ -70,22 +70,27 @@ class RunSeries:
         return repeats
 
     def latest_of(self, run: Run) -> Run:
-        """Return the run that shows how far this run's work has come. A rerun that was skipped shows nothing."""
-        return next((one for one in reversed(self.repeats_of(run)) if one.may_have_run or not one.first.rerun_of), run)
+        """Return the run that shows how far this run's work has come. A rerun that was skipped, or had other values,
+        shows nothing."""
+        repeats = (one for one in reversed(self.repeats_of(run)) if _has_same_values(run, one))
+        return next((one for one in repeats if one.may_have_run or not one.first.rerun_of), run)
 
     def newest_open_failure(self) -> Run | None:
         """Return the newest run that failed or was missed, and that no later run has made up for.
 
-        Runs by hand are passed over while the scheduled runs fail, because they are tries to find the cause."""
+        While the scheduled runs fail, runs by hand and reruns with other values are tries to find the cause. Those
+        with the same values are passed over, and the others only count once the scheduled run is made up for."""
         found = None
-        is_broken = False
+        broken: Run | None = None
         for run in self._runs:
             has_failed = self._has_failed(run)
-            if run.first.chain.by_hand:
-                if is_broken:
+            first = run.first
+            is_variant = broken is not None and not _has_same_values(broken, run)
+            if broken is not None and (first.chain.by_hand or (is_variant and first.chain.rerun_at)):
+                if not is_variant or found is broken:
                     continue
-            elif has_failed or run.succeeded:
-                is_broken = has_failed
+            elif not first.chain.by_hand and (has_failed or (run.succeeded and not is_variant)):
+                broken = run if has_failed else None
             if has_failed and not self.latest_of(run).succeeded:
                 found = run
         return found
@@ -96,6 +101,12 @@ class RunSeries:
             return run.is_complete and not run.succeeded
         was_just_paused = run.first.reason == Reason.PAUSED and run is self._runs[-1]
         return (run.first.counts_as_missed or was_just_paused) and not run.first.rerun_of
+
+
+def _has_same_values(run: Run, other: Run) -> bool:
+    """A variable that only one of them has says nothing: the record of a skipped fire has none, and parameters come
+    and go."""
+    return all(other.env.get(name, value) == value for name, value in run.env.items())
 
 
 def _work_of(run: Run) -> tuple[TimeNs, frozenset[str]]:

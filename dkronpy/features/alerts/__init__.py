@@ -1,6 +1,7 @@
 """Notifies users of failing jobs and of faults of the cluster. A failed run takes this route on the leader:
 
 1. `routing/observer.py` records an *outage* in the job's state, and marks the job as pending (`state/pending.py`).
+   The outage lasts until the same work has succeeded (`routing/work.py`, `routing/failed_work.py`).
 2. `routing/batch.py` starts a batch with all pending jobs. `routing/blocked.py` adds the jobs that wait for a broken
    job, and `routing/evaluation.py` decides who is notified. A new leader repeats an unfinished batch.
 3. `state/outbox.py` creates the notifications, and delays them for quiet hours, rate limits and common causes.

@@ -115,6 +115,7 @@ def _with_status(state: JobState, source: JobState) -> JobState:
         status_run_id=source.status_run_id,
         status_time=source.status_time,
         status_for_past=source.status_for_past,
+        status_work=source.status_work,
         check=source.check,
     )
 
@@ -167,5 +168,5 @@ def _merge_outage(
         problem = RunProblem(
             outage.problem, outage.last, since, outage.detail, outage.node, outage.where, outage.cause, outage.by_hand
         )
-        state = record_problem(alerts, state, job, problem)
+        state = record_problem(alerts, state, job, problem._replace(work=outage.work[-1] if outage.work else None))
     return record_success(alerts, state, job) if works else state

@@ -22,7 +22,7 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import MirrorTables
 from dkronpy.storage.store.contract import Delete, Operation, Put
 
-_STATUS_FIELDS: Final = ("status", "status_run_id", "status_time", "status_for_past", "check")
+_STATUS_FIELDS: Final = ("status", "status_run_id", "status_time", "status_for_past", "status_work", "check")
 _ALERT_FIELDS: Final = ("outage", "flapping", "told", "pace", *_STATUS_FIELDS)
 """Without these, an incident that was opened since the snapshot would never be closed, and a closed one would return.
 Counters stay as they are in the snapshot, like the history."""

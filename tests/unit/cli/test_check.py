@@ -79,6 +79,11 @@ def test_a_run_missed_since_the_last_one(dkron: Dkron, server: FakeServer, field
     assert mentions(result.out, "CRITICAL - backup:…2 runs missed")
 
 
+def test_a_success_with_other_values_does_not_explain_the_failure(dkron: Dkron, server: FakeServer) -> None:
+    tell(server, {"status": "failed", "outage": {"problem": "failed"}}, make_execution("backup", RUN))
+    assert dkron("check", "backup").out.startswith("CRITICAL - backup: success 59m ago, a run has failed |")
+
+
 def test_unknown_results(dkron: Dkron, server: FakeServer) -> None:
     server.on("GET", "/v1/jobs/backup", problem(404, "there is no job 'backup' | no"))
     result = dkron("check", "backup")

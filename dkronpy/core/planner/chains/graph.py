@@ -42,7 +42,7 @@ def active_dependency(job: Job) -> Dependency | None:
 def blocking_problem(state: JobState | None, *, include_slow: bool = False) -> OutageKind | None:
     """Return the job's problem if it fails or doesn't run. Late and long runs still start the dependent jobs, so they
     only count with `include_slow`."""
-    if state is None or (outage := state.outage) is None or outage.ended or outage.blocked_by:
+    if state is None or (outage := state.outage) is None or outage.ended or outage.blocked_by or outage.spares_schedule:
         return None
     blocking = (OutageKind.FAILED, OutageKind.MISSED, *(SLOW_OUTAGE_KINDS if include_slow else ()))
     return next((problem for problem in (outage.newest, outage.problem) if problem in blocking), None)

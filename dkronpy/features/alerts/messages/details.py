@@ -10,13 +10,13 @@ from urllib.parse import quote
 
 from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import DurationTrend, OutageKind
+from dkronpy.core.model.outage import DurationTrend, Outage, OutageKind
 from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, ExecutionState, Reason
-from dkronpy.core.model.runs.explanation import advice_for_reason, explain_failure
+from dkronpy.core.model.runs.explanation import advice_for_reason, explain_failure, explain_reason
 from dkronpy.core.planner.missing_nodes import join_names_with_verb
 from dkronpy.core.related_runs.reruns import rerun_command
 from dkronpy.core.schedule.wording import TimeFormatter, format_span, job_time_formatter
-from dkronpy.core.values.units import DAY, SECOND, DurationNs, parse_duration
+from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs, parse_duration
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
 from dkronpy.features.alerts.messages.headlines import JobCondition, describe_problem, explain_occasion, write_headline
 from dkronpy.features.alerts.messages.message import MessageLink, MessageSection, to_sentence
@@ -77,6 +77,7 @@ def _request_section(facts: MessageFacts, job: SubjectFacts, request: ApprovalRe
 
 _MAX_LISTED_FIELDS: Final = 10
 _MAX_SHOWN_EDITS: Final = 5
+_MAX_SHOWN_WORK: Final = 5
 _MAX_NOTE_LINES: Final = 3
 
 
@@ -98,11 +99,31 @@ def _job_rows(facts: MessageFacts, job: SubjectFacts, execution: Execution | Non
         yield "Went wrong", runs + (f", up to {longest_streak} in a row" if longest_streak > 1 else "")
         if not flapping.ended:
             yield "Last time", describe_problem(job, facts.now).format_for("It")
+    yield from _work_rows(subject.outage)
     if execution is not None:
         yield from _execution_rows(job, execution, format_time)
+        if job.retry is not None:
+            yield "Next attempt", _describe_retry(job.retry, facts.now, format_time)
         if subject.outage.cause:
             yield "Cause", subject.outage.cause
     yield from _outage_rows(facts, job, format_time)
+
+
+def _work_rows(outage: Outage) -> Iterator[LabelAndValue]:
+    if outage.label:
+        yield "Never succeeded with" if outage.ended and outage.spares_schedule else "Parameters", outage.label
+    if not outage.ended:
+        for earlier in outage.work[:-1][-_MAX_SHOWN_WORK:]:
+            yield "Also unresolved", f"run {earlier.run_id} with {earlier.label or 'the defaults'}"
+
+
+def _describe_retry(retry: Execution, now: TimeNs, format_time: TimeFormatter) -> str:
+    if retry.state is ExecutionState.RUNNING:
+        return f"is running on {retry.node}"
+    if retry.not_before > now:
+        return format_time(retry.not_before)
+    why = explain_reason(retry) if retry.reason else f"it waits for {retry.node}"
+    return f"was due on {format_time(retry.not_before)}, but {why}"
 
 
 def format_owner(job: Job) -> str:
@@ -211,6 +232,8 @@ def _advise(facts: MessageFacts, job: SubjectFacts, execution: Execution | None)
     else:
         yield describe_blocked_jobs(job) and f"{describe_blocked_jobs(job)}."
         yield from _suggest_fix(facts, job, execution)
+        if job.outage.label and not job.outage.work[-1].is_scheduled:
+            yield "If the run with these parameters is not needed, acknowledge it: then any success ends the alert."
         if job.job.disabled:
             yield "The job is disabled now."
         elif job.next_fire is not None and job.outage.problem not in (OutageKind.LATE, OutageKind.LONG):
@@ -219,8 +242,9 @@ def _advise(facts: MessageFacts, job: SubjectFacts, execution: Execution | None)
 
 def recovery_advice(facts: MessageFacts, jobs: Iterable[SubjectFacts]) -> str:
     """Return what is left to do about jobs that work again."""
-    sentences = [NOTHING_TO_DO_ADVICE] if facts.is_all_clear else []
     outages = [job.outage for job in jobs if job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED)]
+    has_lapsed = any(outage.spares_schedule for outage in outages)
+    sentences = [NOTHING_TO_DO_ADVICE] if facts.is_all_clear and not has_lapsed else []
     if any(not outage.mended_for for outage in outages):
         sentences.append(NOT_REPEATED_ADVICE)
     elif any(outage.count > 1 for outage in outages):
@@ -261,6 +285,8 @@ def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
         case JobCondition.WAITING:
             yield "It starts as soon as it can."
             yield "" if outage.node else "Check what it waits for."
+        case JobCondition.FAILED if job.retry is not None:
+            yield "Fix the cause before the next attempt. If the work can't wait, kill this run and run the job again."
         case JobCondition.FAILED if job.has_late_success:
             yield "That run did its work, but the job counts as failed until its next success."
         case JobCondition.FAILED if outage.node or (execution is not None and execution.state is ExecutionState.LOST):
@@ -351,7 +377,7 @@ def _can_rerun_help(job: SubjectFacts, execution: Execution | None) -> bool:
     """Return false if the job is started elsewhere, is only slow, waits for another run or job, or has run again."""
     if job.job is None or job.job.is_external or job.subject.trend is not None or _blocking_job(job):
         return False
-    if job.outage.mended_for or (job.has_late_success and job.outage.count == 1):
+    if job.outage.mended_for or job.retry is not None or (job.has_late_success and job.outage.count == 1):
         return False
     if execution is None:
         return job.outage.problem in (OutageKind.FAILED, OutageKind.MISSED) and not job.outage.blocked_by

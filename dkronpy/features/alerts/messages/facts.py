@@ -71,6 +71,8 @@ class SubjectFacts(msgspec.Struct, frozen=True):
     """The line of the first failed execution's output that says why it failed."""
     retry_cancelled: bool = False
     """Whether a retry never started or was replaced by a newer run. `run` then holds the attempt before it."""
+    retry: Execution | None = None
+    """A retry that has not ended, although the failure is reported. `run` then holds the attempt before it."""
     check: HealthCheck | None = None
     """The health check behind an alarm. It provides the text for the alarm's end."""
 
@@ -88,6 +90,8 @@ class SubjectFacts(msgspec.Struct, frozen=True):
         """The executions that did not succeed. Lost and missed executions come last. A rollout's nodes that have not
         had their turn are left out."""
         failures = (each for each in self.run if not (each.success or each.reason in _ROLLOUT_REASONS))
+        if self.retry is not None:  # Other nodes may still be working.
+            failures = (each for each in failures if each.state.is_final)
         return tuple(
             sorted(failures, key=lambda execution: execution.state in (ExecutionState.LOST, ExecutionState.MISSED))
         )

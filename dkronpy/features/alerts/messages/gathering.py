@@ -101,7 +101,7 @@ class FactGatherer:
         run_id = _last_run(facts.outage)
         if not subject.has_outage or not run_id:  # a blocked job has no run
             return facts
-        if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
+        if not facts.run or any(_hides_failure(facts, one) for one in facts.run):  # the store forgets earlier attempts
             recorded = (await self.history.query(ExecutionQuery(job=name, run_id=run_id), limit=1000)).executions
             facts = _with_attempts(facts, [*recorded, *facts.run])
         run = facts.run
@@ -223,17 +223,26 @@ def _has_failed(run: Sequence[Execution]) -> bool:
 
 
 def _with_attempts(facts: SubjectFacts, executions: Sequence[Execution]) -> SubjectFacts:
-    """Add the newest attempt on each node. A cancelled retry explains nothing, so the attempt before it counts."""
+    """Add the newest attempt on each node. For a retry that explains nothing, the attempt before it counts."""
     if not executions:
         return facts
     attempts = {(execution.attempt, execution.node): execution for execution in executions}
     cancelled = False
+    retry = facts.retry
     run = list[Execution]()
     for last in Run(executions).last_attempts():
-        before = attempts.get((last.attempt - 1, last.retry_of or last.node)) if _is_cancelled_retry(last) else None
-        cancelled |= before is not None
+        before = attempts.get((last.attempt - 1, last.retry_of or last.node)) if _hides_failure(facts, last) else None
+        if before is not None and not last.state.is_final:
+            retry = retry or last
+        cancelled |= before is not None and last.state.is_final
         run.append(before or last)
-    return replace(facts, run=tuple(sorted(run, key=lambda execution: execution.node)), retry_cancelled=cancelled)
+    run.sort(key=lambda execution: execution.node)
+    return replace(facts, run=tuple(run), retry_cancelled=cancelled, retry=retry)
+
+
+def _hides_failure(facts: SubjectFacts, execution: Execution) -> bool:
+    is_unfinished_retry = execution.attempt > 1 and not execution.state.is_final
+    return _is_cancelled_retry(execution) or (is_unfinished_retry and facts.outage.problem is OutageKind.FAILED)
 
 
 def _is_cancelled_retry(execution: Execution) -> bool:

@@ -13,7 +13,9 @@ from dkronpy.core.model.runs.explanation import FAILURE_VERBS, explain_failure, 
 from dkronpy.core.schedule.wording import format_since, format_span, job_time_formatter
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.messages.facts import MessageFacts, NodePresence, SubjectFacts
-from dkronpy.util.plain_text import pluralize
+from dkronpy.util.plain_text import pluralize, to_single_line
+
+_MAX_VALUES_CHARS: Final = 50
 
 
 class JobCondition(Enum):
@@ -56,11 +58,14 @@ class Headline(NamedTuple):
     verb: str
     where: str = ""
     reason: str = ""
+    values: str = ""
+    """The run's parameters that differ from the defaults."""
 
     def format_for(self, name: str) -> str:
         """Return the whole sentence about a job."""
         reason = f": {self.reason}" if self.reason else ""
-        return f"{name} {self.verb}{self.where}{reason}"
+        values = f" ({to_single_line(self.values, _MAX_VALUES_CHARS)})" if self.values else ""
+        return f"{name}{values} {self.verb}{self.where}{reason}"
 
 
 # ---- What went wrong in the job's last bad run.
@@ -182,6 +187,13 @@ _ORDINALS: Final = ("second", "third", "fourth", "fifth", "sixth", "seventh", "e
 
 
 def write_headline(facts: MessageFacts, job: SubjectFacts) -> Headline:
+    headline = _describe_condition(facts, job)
+    # A failure that has lapsed was never repeated, so its values must not seem to work again.
+    has_lapsed = job.outage.ended and job.outage.spares_schedule and facts.was_outage_notified(job)
+    return headline if has_lapsed or job.subject.flapping else headline._replace(values=job.outage.label)
+
+
+def _describe_condition(facts: MessageFacts, job: SubjectFacts) -> Headline:
     subject = job.subject
     occasion = facts.occasion(job)
     problem = describe_problem(job, facts.now)

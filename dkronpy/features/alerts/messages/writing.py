@@ -181,6 +181,7 @@ def _job_json(facts: MessageFacts, job: SubjectFacts) -> dict[str, Any]:
         "problem": subject.problem,
         "reason": describe_problem(replace(job, error_line=""), facts.now).reason,
         "error_line": job.error_line,
+        "parameters": outage.label,
         "cause": outage.cause,
         "away_node": outage.node,
         "since": format_rfc3339(outage.since),

@@ -19,6 +19,7 @@ from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.routing.blocked import with_blocked_outage
 from dkronpy.features.alerts.routing.next_run import ON_REQUEST, NextRuns
+from dkronpy.features.alerts.routing.outages import drop_lapsed_work
 from dkronpy.features.alerts.state import recipients
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_NS, is_flap, update_flapping
@@ -46,7 +47,7 @@ class JobEvaluation:
         self._team = alerts.team_of(name, job)
         self._urgent = alerts.scheduler.is_urgent(self._job)
         self.state = alerts.scheduler.state(name) if known is None else with_blocked_outage(alerts, known, batch.id)
-        self.next_evaluation: TimeNs | None = None
+        self.state, self.next_evaluation = drop_lapsed_work(alerts, self.state, name)
         self.watched = False
         """Whether the job's next failure needs another evaluation, for its own sake or for its dependents."""
         self._log: dict[RecipientKey, NotifiedRecipient] = {}
@@ -366,7 +367,7 @@ class JobEvaluation:
     def _make_subject(self, outage: Outage, flapping: Flapping | None = None) -> NotificationSubject:
         return NotificationSubject(
             self._job.name,
-            outage,
+            replace(outage, work=outage.work[-1:]),  # The list could overflow a notification about many jobs.
             urgent=self._urgent,
             owner=self._job.owner,
             flapping=flapping,

@@ -15,10 +15,11 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.concurrency import find_wait
 from dkronpy.core.values.units import TimeNs, format_whole_seconds
-from dkronpy.features.alerts.routing import outages
+from dkronpy.features.alerts.routing import failed_work, outages
 from dkronpy.features.alerts.routing.approvals import announce_request
 from dkronpy.features.alerts.routing.batch import plan_notifications
 from dkronpy.features.alerts.routing.overdue import record_overdue_runs
+from dkronpy.features.alerts.routing.work import identify_work
 from dkronpy.features.alerts.state.alerts import AlertState
 
 
@@ -57,7 +58,9 @@ class AlertObserver(PlanObserver):
 
     def on_started_late(self, state: JobState, job: Job, fire: TimeNs, run_id: int) -> JobState:
         detail = f"it started {format_whole_seconds(self.alerts.scheduler.now - fire)} late"
-        problem = outages.RunProblem(OutageKind.LATE, run_id, fire, detail)
+        scheduler = self.alerts.scheduler
+        work = identify_work(scheduler, job, scheduler.runs[job.name, run_id].first).failure
+        problem = outages.RunProblem(OutageKind.LATE, run_id, fire, detail, work=work)
         return outages.record_problem(self.alerts, state, job.name, problem)
 
     def on_skipped(self, state: JobState, job: Job, result: Execution) -> JobState:
@@ -75,7 +78,7 @@ class AlertObserver(PlanObserver):
 
     def on_missed(self, state: JobState, job: Job, result: Execution, *, newest: bool) -> JobState:
         after = outages.record_missed_run(self.alerts, state, job, result)
-        return after if newest else outages.reconcile_older_run(self.alerts, job.name, state, after)
+        return after if newest else outages.reconcile_older_run(self.alerts, job, result, state, after)
 
     def on_succeeded(self, state: JobState, job: Job, result: Execution) -> JobState:
         return outages.record_duration(self.alerts, state, job.name, result)
@@ -92,13 +95,16 @@ class AlertObserver(PlanObserver):
             killed_by = None if last is None else last.killed_by
             cause = last.cause if last is not None and newest else ""
             after = outages.record_failed_run(alerts, state, job, run, killed_by=killed_by, cause=cause)
-            return after if newest else outages.reconcile_older_run(alerts, job.name, state, after)
+            return after if newest else outages.reconcile_older_run(alerts, job, run.first, state, after)
         if state.overlaps:
             state = replace(state, overlaps=0)
         # A run that takes too long keeps the outage open, even after a newer run has succeeded.
         was_awaited = state.status is JobStatus.SUCCESS and state.outage is not None and state.outage.last == run.run_id
         ends_outage = _ends_outage(alerts.scheduler, state, run, newest=newest) if is_for_past else newest
-        if not (ends_outage or (was_awaited and not is_rerun)):
+        ends_outage = ends_outage or (was_awaited and not is_rerun)
+        if run.env or state.status_work or (state.outage is not None and state.outage.work):
+            state, ends_outage = _resolve_work(alerts, state, job, run, newest=newest, ends_outage=ends_outage)
+        if not ends_outage:
             return state
         if last is not None and last.result.success and last.result.reason != Reason.NOTHING_TO_DO:
             anomaly = outages.describe_anomaly(job, last.previous_state, last.result)
@@ -117,6 +123,31 @@ class AlertObserver(PlanObserver):
         outbox = self.alerts.outbox
         has_work = outbox.deliveries or outbox.unwritten or pending.is_busy or self.alerts.unchecked_jobs
         return now if has_work else pending.next_batch_time
+
+
+def _resolve_work(
+    alerts: AlertState, state: JobState, job: Job, run: Run, *, newest: bool, ends_outage: bool
+) -> tuple[JobState, bool]:
+    """Return the state after a success, and whether that ends the outage. `ends_outage` is the answer if the values
+    of the runs are left aside."""
+    scheduler = alerts.scheduler
+    work = identify_work(scheduler, job, run.first)
+    if newest:
+        state = replace(state, status_work=work.key)
+    outage = state.outage
+    if outage is None or not (known := failed_work.list_failed_work(scheduler, job.name, outage)):
+        return state, ends_outage
+    left = failed_work.find_unresolved(known, work, is_newest=newest, newest_counts=ends_outage)
+    if not left:
+        resolved = tuple(replace(one, is_overtaken=False) for one in outage.work if work.repeats(one))
+        return replace(failed_work.as_working(state), outage=replace(outage, work=resolved)), True
+    if left != known:
+        state = failed_work.with_work(state, outage, left)
+        alerts.pending.add((job.name,), scheduler.now)
+    before = scheduler.state(job.name)  # The scheduler still has the state from before this run's end.
+    if before.status in (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED):
+        state = replace(state, status=before.status, check=before.check)
+    return state, False
 
 
 def _ends_outage(scheduler: SchedulerState, state: JobState, rerun: Run, *, newest: bool) -> bool:

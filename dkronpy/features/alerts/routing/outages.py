@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.alert_state import StagedNotificationLog
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
-from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind, shorten_nodes
+from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, FailedWork, NotifyEvent, Outage, OutageKind, shorten_nodes
 from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.planner.missing_nodes import unknown_last_node
@@ -21,7 +21,9 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
+from dkronpy.features.alerts.routing import failed_work
 from dkronpy.features.alerts.routing.next_run import NextRuns
+from dkronpy.features.alerts.routing.work import identify_work
 from dkronpy.features.alerts.state import patterns
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, flapping_problem
@@ -57,11 +59,14 @@ class RunProblem(NamedTuple):
     runs: int = 1
     is_news: bool = False
     """Whether users must be notified even if they know of an outage that is as severe."""
+    is_overdue: bool = False
+    """Whether the run waits, so that no further failure may come to reach the job's `notify.after`."""
+    work: FailedWork | None = None
 
 
 def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunProblem) -> JobState:
     """Begin or continue the job's outage."""
-    kind, run_id, since, detail, node, where, cause, by_hand, count, is_news = problem
+    kind, run_id, since, detail, node, where, cause, by_hand, count, is_news, is_overdue, work = problem
     scheduler = alerts.scheduler
     if is_shadow_job(scheduler, job):
         return state
@@ -72,7 +77,15 @@ def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunPr
         count += state.overlaps  # the runs that were skipped or replaced just before the outage belong to it
     where = shorten_nodes(where or [*filter(None, [node])])
     new = Outage(kind, since, pending.due_time(now), run_id, run_id, count, node, detail)
-    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=kind in SLOW_OUTAGE_KINDS)
+    is_overdue = is_overdue or kind in SLOW_OUTAGE_KINDS
+    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=is_overdue)
+    if work is not None:
+        known = failed_work.list_failed_work(scheduler, job, old)
+        new = replace(new, work=failed_work.add_failure(known, work, by_hand=by_hand))
+        if old is not None and _PROBLEM_SEVERITY[kind] >= _PROBLEM_SEVERITY[old.problem]:
+            is_news = is_news or failed_work.is_unheard_of(known, work, is_quiet=old.due + MESSAGE_SPACING_NS <= now)
+    elif old is not None and not old.ended:
+        new = replace(new, work=old.work)
     if old is None or (old.ended and not _should_reopen(alerts, job, state, old)):
         outage = mark_relapse(alerts, job, old, new)
         state = replace(state, told=state.told or StagedNotificationLog())
@@ -99,7 +112,7 @@ def _merge_outage(old: Outage, new: Outage, *, is_news: bool) -> Outage:
     if is_news or _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
         first_run = old.run_id or new.run_id
         return replace(new, since=old.since, run_id=first_run, count=count, by_hand=by_hand, overdue=overdue)
-    continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0, mended_for=0)
+    continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0, mended_for=0, work=new.work)
     newest = None if new.problem is old.problem else new.problem
     return replace(continued, last=new.last, noticed=new.noticed, where=new.where, cause=new.cause, newest=newest)
 
@@ -185,6 +198,21 @@ def record_success(
     return replace(state, outage=outage)
 
 
+def drop_lapsed_work(alerts: AlertState, state: JobState, job: str) -> tuple[JobState, TimeNs | None]:
+    """Return the job's state without the failures that have lapsed, and when the next one does."""
+    if (outage := state.outage) is None or outage.ended or not outage.work:
+        return state, None
+    now = alerts.scheduler.now
+    silences = alerts.pending.silence_index.of_job(job).values()
+    times = {one: failed_work.find_lapse_time(one, silences) for one in outage.work}
+    left = {one: time for one, time in times.items() if time is None or time > now}
+    if not left:
+        return record_success(alerts, failed_work.as_working(state), job), None
+    if len(left) < len(times):
+        state = failed_work.with_work(state, outage, tuple(left))
+    return state, min(filter(None, left.values()), default=None)
+
+
 def _is_notification_overdue(alerts: AlertState, name: str, state: JobState, outage: Outage) -> bool:
     """Return whether the outage has lasted for the job's `notify.after`, but nobody was notified. That happens if a
     change of leader or a flood delays the notification batch."""
@@ -214,8 +242,7 @@ def record_failed_run(
 
     `killed_by` and `cause` describe the execution that ended last. `killed_by` is a user's name, "" if a newer run
     replaced the execution, or None if it was not killed. A run that a user has killed is no outage."""
-    failed = [execution for execution in run.last_attempts() if not execution.success]
-    failed = [each for each in failed if each.reason not in (Reason.ROLLOUT_STOPPED, Reason.CANCELLED)]
+    failed = [*filter(is_failure, run.last_attempts())]
     if not failed and run.first.limits is not None:  # A user has cancelled the nodes that were waiting.
         return state
     if killed_by is not None and all(execution.state is ExecutionState.KILLED for execution in failed):
@@ -224,21 +251,41 @@ def record_failed_run(
         if all(execution.attempt == 1 for execution in failed):  # otherwise it has failed, and lost its retry
             why = "the next run was due before it had finished"
             return record_displaced_run(alerts, state, job, failed[0], "replaced", why)
+    problem = describe_failure(alerts.scheduler, run, failed, run.ended_at)
+    work = identify_work(alerts.scheduler, job, run.first).failure
+    return record_problem(alerts, state, run.job, problem._replace(cause=cause, work=work))
+
+
+def is_failure(execution: Execution) -> bool:
+    """Return whether an execution has ended without success, and not because its run was stopped before its turn."""
+    was_stopped = execution.reason in (Reason.ROLLOUT_STOPPED, Reason.CANCELLED)
+    return execution.state.is_final and not (execution.success or was_stopped)
+
+
+def describe_failure(scheduler: SchedulerState, run: Run, failed: Sequence[Execution], since: TimeNs) -> RunProblem:
     lost_on = [
         execution.node for execution in failed if execution.state in (ExecutionState.LOST, ExecutionState.MISSED)
     ]
-    away = [node for node in lost_on if node not in alerts.scheduler.nodes.spools]  # only connected nodes have an entry
+    away = [node for node in lost_on if node not in scheduler.nodes.spools]  # only connected nodes have an entry
     node = away[0] if away and len(away) == len(failed) else ""
     where = [execution.node for execution in failed]
-    problem = RunProblem(OutageKind.FAILED, run.run_id, run.ended_at, "", node, where, cause, run.is_user_triggered)
-    return record_problem(alerts, state, run.job, problem)
+    return RunProblem(OutageKind.FAILED, run.run_id, since, "", node, where, by_hand=run.is_user_triggered)
 
 
-def reconcile_older_run(alerts: AlertState, job: str, before: JobState, after: JobState) -> JobState:
-    """Correct the state `after` the failure of a run that ended after a newer run's success: the outage ends at once,
-    but is still reported. A finished ephemeral job also ends an older outage, which its deletion would drop."""
+def reconcile_older_run(alerts: AlertState, job: Job, run: Execution, before: JobState, after: JobState) -> JobState:
+    """Correct the state `after` the failure of a run that ended after a newer run's success: if that did the same work,
+    the outage ends at once, but is still reported. A finished ephemeral job also ends an older outage, which its
+    deletion would drop."""
+    outage = after.outage
+    is_overtaken = before.status is JobStatus.SUCCESS and not (run.is_for_past or before.spent)
+    if is_overtaken and outage is not None and outage.is_broken() and outage.last == run.run_id:
+        work = identify_work(alerts.scheduler, job, run)
+        if before.status_work not in (work.key, work.failure.key):
+            *others, own = failed_work.list_failed_work(alerts.scheduler, job.name, outage)
+            after = failed_work.with_work(after, outage, (*others, replace(own, is_overtaken=True)))
+            return replace(after, status=JobStatus.FAILED)
     works = before.status is JobStatus.SUCCESS and (before.outage is None or before.outage.ended > 0 or before.spent)
-    return record_success(alerts, after, job) if works else after
+    return record_success(alerts, after, job.name) if works else after
 
 
 def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Execution, detail: str = "") -> JobState:
@@ -249,6 +296,7 @@ def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Exe
     since = result.run_id if result.trigger is Trigger.BACKFILL else result.fire
     by_hand = result.trigger in USER_TRIGGERS
     problem = RunProblem(OutageKind.MISSED, result.run_id, since, detail, node, by_hand=by_hand, runs=result.count)
+    problem = problem._replace(work=identify_work(alerts.scheduler, job, result).failure)
     # Users who heard that the run is late expect it to start, and no later fire will show them that it did not.
     was_late = state.outage is not None and state.outage.problem is OutageKind.LATE
     if was_late and _is_last_fire(alerts.scheduler, job, result):

@@ -22,9 +22,11 @@ from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.results.counters import DURATION_SAMPLE_SIZE
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.values.units import DAY, SECOND, TimeNs, format_duration, format_whole_seconds
+from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs, format_duration, format_whole_seconds
 from dkronpy.features.alerts.routing import outages
 from dkronpy.features.alerts.routing.outages import RunProblem, is_covered, is_shadow_job
+from dkronpy.features.alerts.routing.waiting_retries import record_waiting_retry
+from dkronpy.features.alerts.routing.work import identify_work
 from dkronpy.features.alerts.state.alerts import AlertState
 
 CHECK_INTERVAL_NS: Final = 5 * SECOND
@@ -61,13 +63,17 @@ def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[Execution
             if execution.state.is_final or execution.reason == Reason.ROLLOUT:  # It is not late before its turn.
                 continue
             job = None if execution.key in ended else scheduler.job_of(execution)
-            if (
-                job is None
-                or is_shadow_job(scheduler, job.name)
-                or (paused and execution.state is not ExecutionState.RUNNING)
-            ):
+            if job is None or is_shadow_job(scheduler, job.name):
                 continue
             state = scheduler.state(job.name)
+            is_running = execution.state is ExecutionState.RUNNING
+            if execution.attempt > 1 and not (is_running or scheduler.is_trial_restore):
+                is_late = _is_late(scheduler, job, execution, now - execution.not_before)
+                if (after := record_waiting_retry(alerts, state, job, run, execution, is_late=is_late)) is not state:
+                    batch.set_state(scheduler.states, job.name, after)
+                continue
+            if paused and not is_running:
+                continue
             overdue = _find_problem(alerts, job, execution, now)
             if overdue is None:
                 continue
@@ -81,6 +87,7 @@ def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[Execution
             where = [execution.node] if execution.node else []
             since = run.run_id if execution.trigger is Trigger.BACKFILL else execution.fire
             problem = RunProblem(kind, run.run_id, since, detail, node, where, by_hand=run.is_user_triggered)
+            problem = problem._replace(work=identify_work(scheduler, job, execution).failure)
             batch.set_state(scheduler.states, job.name, outages.record_problem(alerts, state, job.name, problem))
 
 
@@ -130,18 +137,22 @@ def _find_problem(alerts: AlertState, job: Job, execution: Execution, now: TimeN
             earlier = f"earlier runs took at most {format_whole_seconds(longest)}"
             usual = earlier if longest else "no earlier run has succeeded"
         return OutageKind.LONG, f"it has been running for {format_whole_seconds(now - execution.started)}; {usual}"
-    if execution.trigger not in AUTOMATIC_TRIGGERS or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
+    if execution.trigger not in AUTOMATIC_TRIGGERS or execution.reason == Reason.NO_REPORT:
         return None  # an external run that has not reported (NO_REPORT) has its own deadline
     if execution.is_for_past:
         return None  # like the backfill or the rerun that it follows, it waits for its turn
     has_had_turn = execution.limits is not None and execution.waited_for and not execution.awaits_slot
     late = now - (execution.not_before if has_had_turn else execution.due)
-    may_queue = execution.reason in _QUEUED_REASONS and late <= job.grace + QUEUED_EXTRA_GRACE_NS
-    if late <= job.grace or (may_queue and not alerts.scheduler.is_urgent(job)):
+    if not _is_late(alerts.scheduler, job, execution, late):
         return None
     cause = explain_reason(execution) if execution.awaits_slot else execution.error
     why = f": {cause}" if cause else ""
     return OutageKind.LATE, f"it should have started {format_whole_seconds(late)} ago{why}"
+
+
+def _is_late(scheduler: SchedulerState, job: Job, unstarted: Execution, delay: DurationNs) -> bool:
+    may_queue = unstarted.reason in _QUEUED_REASONS and delay <= job.grace + QUEUED_EXTRA_GRACE_NS
+    return delay > job.grace and (not may_queue or scheduler.is_urgent(job))
 
 
 def _is_too_long(scheduler: SchedulerState, job: Job, run_id: int, started: TimeNs, now: TimeNs) -> bool:

@@ -198,6 +198,8 @@ class PeriodFailures(ContextUser):
     async def _find_last_run(self, job: str, outage: Outage) -> Execution | None:
         """Return the newest run of the outage; None if the history no longer keeps it."""
         states = None if outage.problem is OutageKind.UNUSUAL else _UNSUCCESSFUL_STATES
+        if (outage.newest or outage.problem) is OutageKind.FAILED:  # A retry that waits doesn't show what went wrong.
+            states = frozenset(state for state in _UNSUCCESSFUL_STATES if state.is_final)
         query = ExecutionQuery(job=job, states=states, until=outage.last)
         page, _ = await self._executions.page(query, limit=1)
         return page[0] if page else None

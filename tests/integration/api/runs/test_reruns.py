@@ -220,6 +220,23 @@ async def test_the_failed_night_is_repeated_and_not_the_tries_by_hand_after_it(n
     assert (await rerun(api, NEWEST))["rerun_of"] == str(node.now)
 
 
+@pytest.mark.parametrize("state", ["success", "failed"])
+async def test_a_rerun_with_other_values_leaves_the_failure_open(node: ApiNode, api: TestClient, state: str) -> None:
+    await prepare(node, api, ran(env={"DRY_RUN": "no"}), parameters=[{"name": "DRY_RUN", "default": "no"}])
+    await rerun(api, NEWEST, parameters={"DRY_RUN": "yes"})
+    await carry_out(node, {"a": state})
+    assert (await rerun(api, NEWEST))["rerun_of"] == str(NIGHT)
+    assert [one.value.env for one in node.mirror.triggers.values()] == [{"DRY_RUN": "no"}]
+
+
+async def test_a_failure_by_hand_with_other_values_is_found_after_the_night(node: ApiNode, api: TestClient) -> None:
+    north = ran(group=NEXT_NIGHT, trigger=Trigger.MANUAL, origin=TriggerOrigin(), env={"REGION": "north"})
+    await prepare(node, api, ran(env={"REGION": "south"}), north, parameters=[{"name": "REGION", "default": "south"}])
+    assert (await rerun(api, NEWEST))["rerun_of"] == str(NIGHT)
+    await carry_out(node, {"a": "success"})
+    assert (await rerun(api, NEWEST))["rerun_of"] == str(NEXT_NIGHT)
+
+
 async def test_the_night_that_a_pause_has_just_skipped_is_repeated(node: ApiNode, api: TestClient) -> None:
     await prepare(node, api, ran(), ran("", "skipped", NEXT_NIGHT, reason=Reason.PAUSED))
     assert (await rerun(api, NEWEST))["rerun_of"] == str(NEXT_NIGHT)
