@@ -36,7 +36,7 @@ def find_misplaced_placeholders(executor: str, config: Mapping[str, str]) -> Ite
             fix = _SECRET_VARIABLE_FIX if is_shell else fix
             yield field, f"can't have a secret, which would stay as it is written: {fix}"
         elif option not in allowed and (names := find_variable_names(text)):
-            fix = f'write "${names[0][:80]}" in the command, with a shell' if is_shell else fix
+            fix = f'write "${names[0][:80]}" in the command, outside single quotes, with a shell' if is_shell else fix
             yield field, f"can't have a variable, which would stay as it is written: {fix}"
         elif paths := find_file_paths(text):
             if option not in allowed:

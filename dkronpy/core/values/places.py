@@ -49,15 +49,15 @@ class Place(Enum):
     HEADER = "A header"
     JSON_STRING = "A string in JSON"
     JSON_VALUE = "A field's value in JSON, without quotes"
-    JSON_ITEM = "An item in JSON, without quotes"
+    JSON_ITEM = "A list's item in JSON, without quotes"
     FORM_VALUE = "A value in a form"
     XML = "XML"
     CDATA = "CDATA in XML"
     SQL = "An SQL statement"
     ENV = "A shell job's `env`"
-    ENV_URL_VALUE = "The login or a query's value of a URL in there"
-    TEXT = "A whole or plain body, another executor's `env`, or a word of a command"
-    TEXT_URL_VALUE = "The login or a query's value of a URL in that `env`, that word, or an executor's `url`"
+    ENV_URL_VALUE = "A URL's login or query value in a shell job's `env`"
+    TEXT = "A whole or plain body, another executor's `env`, or a word of a command that no shell reads"
+    TEXT_URL_VALUE = "A URL's login or query value in another executor's `url` or `env`, or in such a word"
     SHELL_CODE = "A command that a shell reads"
     NAME = "Any other option, such as an image or a topic"
 
@@ -230,7 +230,7 @@ TABLE: Final[Mapping[Place, Mapping[Source, Rule]]] = {
     Place.HEADER: _row(_HEADER, _HEADER),
     Place.JSON_STRING: _row(_JSON_STRING, _JSON_STRING),
     Place.JSON_VALUE: _row(_JSON_TYPED, Rule("as it is if it is JSON, or else a string", _write_json_value)),
-    Place.JSON_ITEM: _row(_JSON_TYPED, Rule("the same, also several items", _write_json_items)),
+    Place.JSON_ITEM: _row(_JSON_TYPED, Rule("as it is if it is one or more JSON items, or else a string", _write_json_items)),
     Place.FORM_VALUE: _row(_FORM_VALUE, _FORM_VALUE),
     Place.XML: _row(Rule("escaped", _escape_xml), Rule("escaped, unless it is XML", _escape_xml_once)),
     Place.CDATA: _row(_CDATA, _CDATA),
