@@ -85,7 +85,7 @@ def _find_object(text: str) -> _Finding | None:
     """An unknown `{var: NAME}` is a rule of JsonLogic, and a file without a whole path is the receiver's."""
     for kind, name in VALUE_OBJECT_PATTERN.findall(text):
         if kind == "secret":  # The name may be a password.
-            return "{secret: …}", "write {{secret: NAME}} with the name of a stored secret"
+            return "{secret: …}", 'write "{{secret: NAME}}" with the name of a stored secret'
         if kind == "file" and name.startswith(("/", "~")):
-            return f"{{file: {name}}}", "store the file as a secret, and write {{secret: NAME}}"
+            return f"{{file: {name}}}", 'store the file as a secret, and write "{{secret: NAME}}"'
     return None

@@ -208,7 +208,9 @@ _JSON_TYPED: Final = Rule("with its type", _write_json_value)
 _FORM_VALUE: Final = Rule("percent-encoded", _encode_for_form)
 _CDATA: Final = Rule("escaped", _write_cdata)
 _NO_FILE: Final = Rule(
-    "refused", _as_it_is, "is only read in the env of the executor shell: store it as a secret, and write that instead"
+    "refused",
+    _as_it_is,
+    'is only read in the env of the executor shell: store it as a secret, and write "{{{{secret: NAME}}}}"',
 )
 _CODE_PROBLEM: Final = "would become a part of a shell's code"
 _USE_VARIABLE: Final = 'write "${name}", which the shell must see outside single quotes'
@@ -230,7 +232,9 @@ TABLE: Final[Mapping[Place, Mapping[Source, Rule]]] = {
     Place.HEADER: _row(_HEADER, _HEADER),
     Place.JSON_STRING: _row(_JSON_STRING, _JSON_STRING),
     Place.JSON_VALUE: _row(_JSON_TYPED, Rule("as it is if it is JSON, or else a string", _write_json_value)),
-    Place.JSON_ITEM: _row(_JSON_TYPED, Rule("as it is if it is one or more JSON items, or else a string", _write_json_items)),
+    Place.JSON_ITEM: _row(
+        _JSON_TYPED, Rule("as it is if it is one or more JSON items, or else a string", _write_json_items)
+    ),
     Place.FORM_VALUE: _row(_FORM_VALUE, _FORM_VALUE),
     Place.XML: _row(Rule("escaped", _escape_xml), Rule("escaped, unless it is XML", _escape_xml_once)),
     Place.CDATA: _row(_CDATA, _CDATA),

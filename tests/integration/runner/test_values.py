@@ -2,15 +2,10 @@
 
 import json
 import os
-from urllib.parse import parse_qsl, unquote
 
 import pytest
-from aiohttp import web
-from aiohttp.test_utils import TestServer
 from msgspec.structs import replace
 
-from dkronpy.core.model.runs.execution import ExecutionState
-from tests.support.hostile_values import hostile_values
 from tests.support.waiting import eventually
 
 HOME = os.path.realpath(os.path.expanduser("~"))
@@ -20,44 +15,6 @@ async def run(agent, order, **fields):
     order = replace(order, **fields)
     await agent.runner.start([order])
     return await agent.end(order.key), agent.output(order.key).decode()
-
-
-async def test_the_receiver_of_a_call_gets_exactly_the_value(agent):
-    received = []
-
-    async def record(request):
-        received.append((request.raw_path, request.headers, await request.text()))
-        return web.Response()
-
-    application = web.Application()
-    application.router.add_post(r"/{path:[\s\S]*}", record)
-    async with TestServer(application) as server:
-
-        async def call(value, url="/", **config):
-            """Return what has arrived, or None if the run has failed without a request."""
-            received.clear()
-            order = agent.order(executor="http", method="POST", url=f"{{{{var: API}}}}{url}", **config)
-            env = {"API": f"http://127.0.0.1:{server.port}", "OTHER": "other"}
-            ended, _ = await run(agent, order, env=env, overrides={"V": value}, secrets={"key": "hunter22"})
-            assert (ended.state is ExecutionState.SUCCESS) == bool(received), ended.error
-            return received[0] if received else None
-
-        for value in hostile_values(100):
-            target, _, body = await call(value, "/?v={{var: V}}&z=1", body='{"v": "{{var: V}}", "z": 1}')
-            assert parse_qsl(target[2:], keep_blank_values=True) == [("v", value), ("z", "1")]
-            assert json.loads(body) == {"v": value, "z": 1}
-
-            form = '["Content-Type: application/x-www-form-urlencoded"]'
-            if arrived := await call(value, "/a/{{var: V}}/z", headers=form, body="v={{var: V}}&z=1"):
-                assert [*map(unquote, arrived[0].split("/"))] == ["", "a", value, "z"]
-                assert parse_qsl(arrived[2], keep_blank_values=True) == [("v", value), ("z", "1")]
-            else:
-                assert value in ("", ".", "..")
-
-            if arrived := await call(value, headers='["X-Value: {{var: V}}"]'):
-                assert [item for item in arrived[1].items() if item[0].startswith("X-")] == [("X-Value", value)]
-            else:
-                assert value != value.strip() or "\n" in value or "\r" in value
 
 
 async def test_a_trigger_can_not_move_a_call_to_another_host(agent):

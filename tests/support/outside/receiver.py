@@ -66,7 +66,7 @@ def receiver(port: int = 0) -> Generator[Receiver]:
 
     async def listen() -> web.AppRunner:
         app = web.Application(client_max_size=1 << 26)
-        app.router.add_route("*", "/{path:.*}", found.handle)
+        app.router.add_route("*", r"/{path:[\s\S]*}", found.handle)
         runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.1)
         await runner.setup()
         await web.TCPSite(runner, HOST, port).start()
