@@ -11,6 +11,7 @@ from dkronpy.core.model.job_variables import find_unknown_variables
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.parent_variables import find_parent_variables, names_of_parent, variable_name
 from dkronpy.core.options.http import HTTP_DESCRIPTION
+from dkronpy.core.values.placeholders import find_variable_names
 
 _ABOUT_ANY_PARENT: Final = ("JOB", "STATUS", "SCHEDULE_TIME")
 
@@ -162,4 +163,6 @@ def _describe_lacking(graph: JobGraph, job: Job, variable: str) -> str:
         parent = graph.get(job.parents[0]) or job
         example = variable_name(min(names_of_parent(parent.name, _common_chain(job, parent)), key=len), "DATA_ROWS")
         why = f"it names no parent or earlier step that can return data, as ${example} would"
-    return f"${variable[:100]} never has a value, because {why}: correct it, or write ${{{variable[:100]}:-}}"
+    is_placeholder = any(variable in find_variable_names(text) for text in job.executor_config.values())
+    default = "" if is_placeholder else f", or write ${{{variable[:100]}:-}}"  # Only a shell knows defaults.
+    return f"${variable[:100]} never has a value, because {why}: correct it{default}"

@@ -70,13 +70,9 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
     env_file: str = ""
     files_limit: int = DEFAULT_FILES_LIMIT_BYTES
     limits: ProcessLimits = NO_PROCESS_LIMITS
-
-    @property
-    def depends_on_node(self) -> bool:
-        """Whether `cwd` or `env` can only be completed on the node, once the job's user is known."""
-        if HOME_PATTERN.match(self.cwd) or HOME_PATTERN.match(self.env_file):
-            return True
-        return any(find_variable_names(text) or find_file_paths(text) for text in self.env.values() if "{{" in text)
+    depends_on_node: bool = False
+    """Whether `cwd` or `env` can only be completed on the node, once the job's user is known. It is decided before the
+    secrets are filled in, so that a placeholder in one of them stays text."""
 
 
 def parse_shell(config: Mapping[str, str]) -> ShellConfig:
@@ -105,7 +101,13 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
     if parsed.output_file and not parsed.run_dir:
         reader.add_problem("output_file", "needs run_dir, where the file is: set run_dir to true")
     reader.raise_problems()
-    return parsed
+    return msgspec.structs.replace(parsed, depends_on_node=True) if _depends_on_node(parsed) else parsed
+
+
+def _depends_on_node(config: ShellConfig) -> bool:
+    if HOME_PATTERN.match(config.cwd) or HOME_PATTERN.match(config.env_file):
+        return True
+    return any(find_variable_names(text) or find_file_paths(text) for text in config.env.values() if "{{" in text)
 
 
 def expand_home(path: str, home: str) -> str:

@@ -83,7 +83,7 @@ def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, 
 
 
 def is_url_with_placeholders(url: str) -> bool:
-    """Return whether the URL of an `http` job names secrets or variables."""
+    """Return whether the URL of an `http` job has placeholders."""
     # Only the spelling with a space counts. Releases up to 0.2.0 stored `{{secret:NAME}}` in a URL without checking who
     # may use the secret, but they rejected URLs with spaces.
-    return ("{{secret: " in url or "{{var: " in url) and has_placeholders(url)
+    return ("{{secret: " in url or "{{var: " in url or "{{file: " in url) and has_placeholders(url)

@@ -232,9 +232,7 @@ TABLE: Final[Mapping[Place, Mapping[Source, Rule]]] = {
     Place.HEADER: _row(_HEADER, _HEADER),
     Place.JSON_STRING: _row(_JSON_STRING, _JSON_STRING),
     Place.JSON_VALUE: _row(_JSON_TYPED, Rule("as it is if it is JSON, or else a string", _write_json_value)),
-    Place.JSON_ITEM: _row(
-        _JSON_TYPED, Rule("as it is if it is one or more JSON items, or else a string", _write_json_items)
-    ),
+    Place.JSON_ITEM: _row(_JSON_TYPED, Rule("as it is if it is JSON items, or else a string", _write_json_items)),
     Place.FORM_VALUE: _row(_FORM_VALUE, _FORM_VALUE),
     Place.XML: _row(Rule("escaped", _escape_xml), Rule("escaped, unless it is XML", _escape_xml_once)),
     Place.CDATA: _row(_CDATA, _CDATA),
