@@ -99,7 +99,12 @@ def values_of(query):
 
 
 def password_of(received):
-    return base64.b64decode(received.headers["Authorization"].split()[1]).decode().removeprefix("app:")
+    """A login is sent as Latin-1 if it fits."""
+    login = base64.b64decode(received.headers["Authorization"].split()[1]).removeprefix(b"app:")
+    try:
+        return login.decode()
+    except UnicodeDecodeError:
+        return login.decode("latin-1")
 
 
 def reads_as_json(text):
