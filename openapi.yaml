@@ -423,7 +423,8 @@ paths:
                   type: array
                   items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
                   nullable: true
-                  description: The chains of which `jobs` has all steps. Their other stored steps are deleted.
+                  description: Chains of which `jobs` has all steps, but not the chain itself. That then follows from the first step.
+                    A chain's other stored steps are deleted.
                 strict: {type: boolean, nullable: true, default: false, description: 'Treat warnings, and jobs that would be refused,
                     as errors.'}
                 applied_set: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', nullable: true, description: The name
@@ -434,6 +435,8 @@ paths:
                     were pruned earlier.'}
                 force: {type: boolean, nullable: true, default: false, description: 'With `prune`, go on even if it removes most of the
                     set, or disables the parent of a job that stays.'}
+                end_runs: {type: boolean, nullable: true, default: false, description: Kill the open runs of the chains that get a new
+                    version. Otherwise they end with the old one.}
               additionalProperties: false
       responses:
         '200':
@@ -457,7 +460,7 @@ paths:
       summary: The runs that wait for approval, the oldest first.
       parameters:
       - name: job
-        description: Only of this job.
+        description: Only of this job, or of this chain and its steps.
         in: query
         schema: {type: string}
       responses:
@@ -689,8 +692,8 @@ paths:
       operationId: chainRuns
       x-needs: view
       tags: [executions]
-      summary: The latest runs of the chains that these jobs begin, each with its outcome. Other jobs are left out, and so are steps that
-        the caller may not see.
+      summary: The latest runs of these chains, each with its outcome. The name of the first step also stands for a chain. Other jobs
+        are left out, and so are steps that the caller may not see.
       parameters:
       - name: job
         in: query
@@ -708,7 +711,7 @@ paths:
         schema: {type: string, format: date-time}
       responses:
         '200':
-          description: By the name of the first step.
+          description: By the names in the request.
           content:
             application/json:
               schema:
@@ -1090,7 +1093,7 @@ paths:
       operationId: undeleteJob
       x-needs: edit
       tags: [jobs]
-      summary: Bring back the last deleted job of this name, with its counters, versions and runs.
+      summary: Bring back the last deleted job of this name, with its counters, versions, runs and steps.
       description: Its links, ping URL, silences and delayed runs don't come back. If a run from before the deletion is still in flight,
         the versions and runs follow when it has ended.
       parameters:
@@ -1800,10 +1803,16 @@ paths:
       operationId: deleteJob
       x-needs: edit
       tags: [jobs]
-      summary: Delete a job without dependents. Its runs in flight continue. It can be brought back for 7 days. Returns the deleted job.
+      summary: Delete a job without dependents, or a chain with its steps. It can be brought back for 7 days.
+      description: Its executions in flight continue, but a chain starts no further steps. A single step stays until the open runs of
+        its chain have ended. Returns the deleted job.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Take'}
+      - name: force
+        description: Delete a chain even if a run has yet to run a step with `on`.
+        in: query
+        schema: {type: boolean}
       - {$ref: '#/components/parameters/IfMatch'}
       - {$ref: '#/components/parameters/IfNoneMatch'}
       responses:
@@ -1851,7 +1860,8 @@ paths:
       x-needs: edit
       tags: [jobs]
       summary: Merge the body into the job (RFC 7396). null resets a field to its default.
-      description: An object for `executor_config.env` changes single variables, and null removes a variable.
+      description: An object also changes single entries of `env`, `headers`, a JSON `body` and other options that the job shows as text,
+        and null removes an entry. A text or a list replaces such an option.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Take'}
@@ -3066,7 +3076,7 @@ paths:
       operationId: renameJob
       x-needs: edit
       tags: [jobs]
-      summary: Rename a job, with its history, dependents and silences. Its runs in flight continue.
+      summary: Rename a job, with its history, dependents and silences. Its runs in flight continue. The steps of a chain follow it.
       description: Your roles must allow you to write the job under both names, and to edit its dependents. The request waits up to 10
         seconds. If it then responds with 503, the rename still takes place.
       parameters:
@@ -3315,8 +3325,8 @@ paths:
       x-needs: view
       tags: [executions]
       summary: 'The chain to which a run belongs: the runs that led to it, and all steps that follow from those.'
-      description: Steps that the caller may not see are left out, and don't count for the chain's state. The search covers up to 1,000
-        steps and their newest 20,000 executions.
+      description: Steps that the caller may not see are left out, and only count through their chain. The search covers up to 1,000 steps
+        and their newest 20,000 executions.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Run'}
@@ -3383,7 +3393,9 @@ paths:
       x-needs: run
       tags: [jobs]
       summary: Run the job again, with the scheduled time, parameters and environment of a run that has ended.
-      description: The job runs as it is defined now, even if it is disabled. Its dependents follow for the same time.
+      description: The job runs as it is defined now, even if it is disabled. Its dependents follow for the same time. A chain keeps the
+        steps that have succeeded and follow nothing that is repeated. The rerun of a step is one of its chain, which repeats that step
+        in any case.
       parameters:
       - {$ref: '#/components/parameters/Job'}
       - {$ref: '#/components/parameters/Run'}
@@ -5783,6 +5795,11 @@ paths:
               - {$ref: '#/components/schemas/JobDefinition'}
               - type: object
                 properties:
+                  with_jobs:
+                    type: array
+                    items: {$ref: '#/components/schemas/JobDefinition'}
+                    maxItems: 250
+                    description: Its unsaved chain, its parents, and theirs. They don't run, but a job without tags gets theirs.
                   values: {type: object, nullable: true, description: Values of the job's parameters.}
                   inputs_of: {type: string, nullable: true, description: The `run_id` of a run of the job. The trial gets its scheduled
                       time and its parents' results.}
@@ -6635,7 +6652,7 @@ components:
                       nullable: true
                       description: How the parent's run must end.
                       x-default: success
-              maxItems: 20
+              maxItems: 200
               minItems: 1
               description: The parent jobs, as names or objects. You can also write this list directly as `depends_on`.
             require:
@@ -6665,9 +6682,22 @@ components:
           description: 'Makes each run wait until a person approves it, whatever has started it. An edit that changes what would run ends
             such runs. If you omit this field, the stored value is kept: `null` removes it.'
         chain: {type: string, nullable: true, description: 'The chain of which the job is a step. `steps` in a file sets it. If you omit
-            this field, the job keeps it, and also `first_step` and `on`.'}
-        first_step: {type: boolean, nullable: true, description: Whether the job begins its chain. Its `concurrency` and `approval` then
-            hold for the whole chain.}
+            this field, the job keeps it, and also `first_step`, `on` and `undoes`.'}
+        steps:
+          type: array
+          items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+          maxItems: 200
+          nullable: true
+          description: Makes the job a chain of these jobs. In a file, write the steps themselves. If you omit this field, a chain keeps
+            its steps.
+        first_step: {type: boolean, nullable: true, description: 'Whether the job begins its chain, and gets the data and files of the chain''s
+            parents.'}
+        undoes:
+          type: array
+          items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+          maxItems: 200
+          nullable: true
+          description: The earlier step, or several, whose work this one takes back. Once it has run, a rerun repeats them.
         'on':
           type: string
           enum: [success, failure, always, null]
@@ -6921,7 +6951,7 @@ components:
                       nullable: true
                       description: How the parent's run must end.
                       x-default: success
-              maxItems: 20
+              maxItems: 200
               minItems: 1
               description: The parent jobs, as names or objects. You can also write this list directly as `depends_on`.
             require:
@@ -6951,9 +6981,22 @@ components:
           description: 'Makes each run wait until a person approves it, whatever has started it. An edit that changes what would run ends
             such runs. If you omit this field, the stored value is kept: `null` removes it.'
         chain: {type: string, nullable: true, description: 'The chain of which the job is a step. `steps` in a file sets it. If you omit
-            this field, the job keeps it, and also `first_step` and `on`.'}
-        first_step: {type: boolean, nullable: true, description: Whether the job begins its chain. Its `concurrency` and `approval` then
-            hold for the whole chain.}
+            this field, the job keeps it, and also `first_step`, `on` and `undoes`.'}
+        steps:
+          type: array
+          items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+          maxItems: 200
+          nullable: true
+          description: Makes the job a chain of these jobs. In a file, write the steps themselves. If you omit this field, a chain keeps
+            its steps.
+        first_step: {type: boolean, nullable: true, description: 'Whether the job begins its chain, and gets the data and files of the chain''s
+            parents.'}
+        undoes:
+          type: array
+          items: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$'}
+          maxItems: 200
+          nullable: true
+          description: The earlier step, or several, whose work this one takes back. Once it has run, a rerun repeats them.
         'on':
           type: string
           enum: [success, failure, always, null]
@@ -7106,9 +7149,9 @@ components:
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
         starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, same_node, rollout,
-        retry, approval, chain, first_step, 'on', nothing_to_do, catchup, queue_limit, concurrency_groups, priority, wait_for_target, retention,
-        notify, grace, expected, parameters, notes, intended, source, removed_from, created_at, updated_at, running, waiting, missed_count,
-        last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage, applied_set, pruned]
+        retry, approval, chain, steps, first_step, undoes, 'on', nothing_to_do, catchup, queue_limit, concurrency_groups, priority, wait_for_target,
+        retention, notify, grace, expected, parameters, notes, intended, source, removed_from, created_at, updated_at, running, waiting,
+        missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage, applied_set, pruned]
       properties:
         id: {type: string}
         name: {type: string}
@@ -7202,7 +7245,13 @@ components:
             timeout: {type: string}
           nullable: true
         chain: {type: string}
+        steps:
+          type: array
+          items: {type: string}
         first_step: {type: boolean}
+        undoes:
+          type: array
+          items: {type: string}
         'on':
           type: string
           enum: [success, failure, always]
@@ -7292,7 +7341,7 @@ components:
         created_at: {type: string, format: date-time, nullable: true}
         updated_at: {type: string, format: date-time, nullable: true}
         running: {type: integer, description: Executions that have not ended.}
-        waiting: {type: integer, description: How many of the `running` executions wait for their turn or for a node.}
+        waiting: {type: integer, description: 'How many of the `running` executions wait for their turn, for a node or for their retry.'}
         missed_count: {type: integer, format: int64, description: 'Runs that should have started but could not: there was no node for them,
             or it was too late.'}
         last_missed: {type: string, format: date-time, nullable: true}
@@ -8203,8 +8252,8 @@ components:
       properties:
         job_name: {type: string}
         run_id: {$ref: '#/components/schemas/RunId'}
-        role: {type: string, description: 'Its holders may answer, and so may administrators. If a step and its chain name two, they are
-            joined by `and`.'}
+        role: {type: string, description: 'Its holders may answer, and so may administrators. If a step has got another role since its chain
+            began, both are joined by `and`.'}
         may_answer: {type: boolean, description: Whether you may.}
         scheduled_time: {type: string, format: date-time}
         expires_at: {type: string, format: date-time, description: When the run is missed if nobody has answered.}
@@ -8498,7 +8547,7 @@ components:
     Chain:
       type: object
       description: One run of a chain.
-      required: [state, ended, steps, truncated]
+      required: [state, ended, steps, truncated, chains]
       properties:
         state:
           type: string
@@ -8512,6 +8561,10 @@ components:
           description: Each step comes after its parents.
         truncated: {type: boolean, description: 'Whether steps or reruns may be missing, because there are too many steps or newer runs
             to search.'}
+        chains:
+          type: array
+          items: {$ref: '#/components/schemas/ChainTry'}
+          description: The chains whose steps these are. One that has not begun is also among the `steps`.
     ChainHistory:
       type: object
       description: A stored chain and its latest runs.
@@ -8533,7 +8586,7 @@ components:
         run_id:
           allOf:
           - {$ref: '#/components/schemas/RunId'}
-          description: That of its first step.
+          description: That of its first try.
         time: {type: string, format: date-time, description: The time that it runs for.}
         state:
           type: string
@@ -8549,7 +8602,7 @@ components:
         needs_approval:
           type: array
           items: {type: string}
-          description: The steps that wait for an approval.
+          description: The steps that wait for an approval, or the chain itself.
     ChainRun:
       type: object
       description: A run of a step.
@@ -8599,6 +8652,16 @@ components:
           type: array
           items: {$ref: '#/components/schemas/ChainRun'}
           description: The runs that don't count, because this step or one before it ran again, and reruns that were skipped.
+    ChainTry:
+      type: object
+      description: The run of a job that has `steps`.
+      required: [job_name, runs]
+      properties:
+        job_name: {type: string}
+        runs:
+          type: array
+          items: {$ref: '#/components/schemas/ChainRun'}
+          description: Its tries, the one that counts first. Each has one execution, with the outcome.
     Change:
       type: object
       description: One change of a job's definition.
@@ -10350,7 +10413,7 @@ components:
     Rerun:
       type: object
       description: A run that repeats an earlier one.
-      required: [job_name, run, rerun_of, scheduled_time, nodes, other_nodes, dependent_jobs, warnings]
+      required: [job_name, run, rerun_of, scheduled_time, nodes, other_nodes, dependent_jobs, warnings, kept_steps, repeated_steps, handlers_run]
       properties:
         job_name: {type: string}
         run:
@@ -10378,6 +10441,18 @@ components:
         warnings:
           type: array
           items: {type: string}
+        kept_steps:
+          type: array
+          items: {type: string}
+          description: The steps of a chain whose earlier runs still count.
+        repeated_steps:
+          type: array
+          items: {type: string}
+          description: The steps that get a new run. `nodes` and `other_nodes` are about the first of them.
+        handlers_run:
+          type: array
+          items: {type: string}
+          description: The steps with `on` that had run.
     Retention:
       type: object
       description: How much the history keeps of each job. `null` means no limit.

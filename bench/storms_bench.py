@@ -25,7 +25,7 @@ from bench.probes import URGENT, create_probes, describe_gaps, make_job
 from bench.usage import bare_call_seconds, proportional_mb
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import SECOND
-from dkronpy.storage.catalog.writers.jobs import MAX_DEPENDENTS
+from dkronpy.storage.catalog.ancestors import MAX_DEPENDENTS
 from tests.support.agents.cluster import Cluster
 from tests.support.callbacks import Call, receiving
 

@@ -76,7 +76,8 @@ class Approval(TypedDict):
     job_name: str
     run_id: str
     role: str
-    """Its holders may answer, and so may administrators. If a step and its chain name two, they are joined by `and`."""
+    """Its holders may answer, and so may administrators. If a step has got another role since its chain began, both are
+    joined by `and`."""
     may_answer: bool
     """Whether you may."""
     scheduled_time: str
@@ -189,6 +190,8 @@ class Chain(TypedDict):
     """Each step comes after its parents."""
     truncated: bool
     """Whether steps or reruns may be missing, because there are too many steps or newer runs to search."""
+    chains: list[dict[str, Any]]
+    """The chains whose steps these are. One that has not begun is also among the `steps`."""
 
 
 class ChainRun(TypedDict):
@@ -856,7 +859,9 @@ class Job(TypedDict):
     retry: dict[str, Any]
     approval: dict[str, str] | None
     chain: str
+    steps: list[str]
     first_step: bool
+    undoes: list[str]
     on: str
     """Values: `success`, `failure`, `always`."""
     nothing_to_do: list[int]
@@ -882,7 +887,7 @@ class Job(TypedDict):
     running: int
     """Executions that have not ended."""
     waiting: int
-    """How many of the `running` executions wait for their turn or for a node."""
+    """How many of the `running` executions wait for their turn, for a node or for their retry."""
     missed_count: int
     """Runs that should have started but could not: there was no node for them, or it was too late."""
     last_missed: str | None
@@ -1194,6 +1199,12 @@ class Rerun(TypedDict):
     dependent_jobs: list[str]
     """The jobs that run after this one."""
     warnings: list[str]
+    kept_steps: list[str]
+    """The steps of a chain whose earlier runs still count."""
+    repeated_steps: list[str]
+    """The steps that get a new run. `nodes` and `other_nodes` are about the first of them."""
+    handlers_run: list[str]
+    """The steps with `on` that had run."""
 
 
 class Retention(TypedDict):
@@ -1651,9 +1662,14 @@ class JobInput(TypedDict, total=False):
     such runs. If you omit this field, the stored value is kept: `null` removes it."""
     chain: str | None
     """The chain of which the job is a step. `steps` in a file sets it. If you omit this field, the job keeps it, and
-    also `first_step` and `on`."""
+    also `first_step`, `on` and `undoes`."""
+    steps: Sequence[Any]
+    """Makes the job a chain of these jobs. In a file, write the steps themselves. If you omit this field, a chain keeps
+    its steps."""
     first_step: bool | None
-    """Whether the job begins its chain. Its `concurrency` and `approval` then hold for the whole chain."""
+    """Whether the job begins its chain, and gets the data and files of the chain's parents."""
+    undoes: Sequence[Any]
+    """The earlier step, or several, whose work this one takes back. Once it has run, a rerun repeats them."""
     on: str | None
     """When a step runs: after its parents' `success`, after the `failure` of any earlier step, or `always`. Values:
     `success`, `failure`, `always`."""

@@ -28,12 +28,19 @@ _SHORT_FIELDS: Final = frozenset((*ALL_OPTIONS, "description", "$schema"))
 WORK_OPTIONS: Final = ("command", "url", *_SCRIPTS)
 _DETAILS: Final = tuple(option for option in OPTIONS if option not in WORK_OPTIONS)
 _STARTERS: Final = ("schedule", "schedules", "depends_on", "parent_job")
-FIRST_STEP_FIELDS: Final = (
+HEAD_FIELDS: Final = (
     *_STARTERS, "spread", "calendars", "blackouts", "hash", "hash_id", "starts_at", "expires_at", "catchup",
-    "disabled", "ephemeral", "parameters", "approval", "displayname", "concurrency",
+    "disabled", "ephemeral", "approval", "displayname", "concurrency",
 )  # fmt: skip
-"""The fields of a chain that its first step holds for all. The others are defaults for each step."""
+"""The fields that belong to a chain as a whole, even if they are written in its first step."""
+SHARED_FIELDS: Final = (
+    "parameters", "timezone", "owner", "owner_email", "metadata", "notify", "grace", "retention", "priority",
+    "queue_limit", "notes", "shadow", "intended",
+)  # fmt: skip
+"""The fields that a chain has as well as its steps. Except for `expected`, all others are only defaults for those."""
+MAX_STEPS: Final = 200
 _UNMERGED: Final = ("body", "depends_on")
+_STEP_NAMES: Final = ("depends_on", "parent_job", "undoes")
 _PLACE_FIELDS: Final = ("chain", "first_step")
 
 
@@ -59,7 +66,7 @@ class FileJob(NamedTuple):
     fields: Fields
     parts: Sequence[Part]
     chain: str = ""
-    """The name of the chain, if the job is a step."""
+    """The name of the chain, if the job is one or a step of one."""
     is_manual_by_default: bool = False
 
 
@@ -143,20 +150,20 @@ def _find_executor(job: Mapping[str, Any]) -> str:
 
 
 def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
-    """Return the jobs that an object in a file stands for: itself, or its steps. Raises ShortFormError."""
+    """Return the jobs that an object in a file stands for: itself, and any steps. Raises ShortFormError."""
     if defaults is not None:
         _refuse(
             defaults,
-            ("name", "kind", "renamed_from", "steps", "on", *_PLACE_FIELDS),
+            ("name", "kind", "renamed_from", "steps", "on", "undoes", *_PLACE_FIELDS),
             "can't be a default: write it in each job",
         )
     _refuse(job, ("defaults",), "belongs beside jobs, at the top of the file. Steps get the fields of their chain")
     outer = [defaults] if defaults else []
-    if "steps" not in job.fields:
+    if not _has_written_steps(job.fields):
         _refuse(job, ("step",), "unknown field; did you mean steps?")
         return [_combine([job, *outer])]
     _refuse(job, WORK_OPTIONS, "can't be combined with steps: make it a step")
-    _refuse(job, ("on",), "is for a step that follows others: move it there")
+    _refuse(job, ("on", "undoes"), "is for a step that follows others: move it there")
     chain = _name_of(job)
     steps = _steps_of(job)
     for part in (job, *steps):
@@ -164,32 +171,63 @@ def expand_in_file(job: Part, defaults: Part | None = None) -> list[FileJob]:
     if any(map(job.fields.get, _STARTERS)):
         _refuse(steps[0], _STARTERS, "the chain already says what starts its first step: keep one of them")
     names = {_name_of(step): f"{chain}-{_name_of(step)}" for step in steps}
+    first_inherits = [Part(job.path, _without(job.fields, ("steps", "expected"))), *outer]
+    others_inherit = [Part(path, _without(given, (*HEAD_FIELDS, "parameters"))) for path, given in first_inherits]
     jobs: list[FileJob] = []
     for step in steps:
         fields = {"on": None, **step.fields, "name": names[_name_of(step)], "chain": chain, "first_step": not jobs}
-        fields |= {key: rename_parents(fields[key], names) for key in ("depends_on", "parent_job") if key in fields}
+        fields |= {key: rename_parents(fields[key], names) for key in _STEP_NAMES if key in fields}
+        fields.setdefault("undoes", None)
         _check_former_name(job, step)
         if former := job.fields.get("renamed_from"):
             fields.setdefault("renamed_from", f"{former}-{_name_of(step)}")
-        inherited = [job, *outer]
         if jobs:
-            _refuse(step, ("schedule", "schedules"), "only the first step can have one: move it to the chain")
-            inherited = [Part(path, _without(given, FIRST_STEP_FIELDS)) for path, given in inherited]
+            _refuse(step, ("schedule", "schedules"), "a step has none of its own: move it to the chain")
             if fields.get("depends_on") is None and not fields.get("parent_job"):
                 fields["depends_on"] = default_parents(fields, [each.fields for each in jobs])
             if parameters := _with_chain_parameters(jobs[0].fields, fields):
                 fields["parameters"] = parameters
-        inherited[0] = Part(job.path, _without(inherited[0].fields, ("steps",)))
+        inherited = others_inherit if jobs else first_inherits
         jobs.append(_combine([Part(step.path, fields), *inherited])._replace(chain=chain))
-    return jobs
+    first = jobs[0]
+    head, step = split_off_head(first.fields, [each.fields["name"] for each in jobs])
+    # The first step may notify others than the chain does, but its zone and parameters have to be the chain's.
+    own = _combine([Part(job.path, _without(job.fields, ("steps",))), *outer]).fields
+    head |= {key: own[key] for key in SHARED_FIELDS if key in own and key not in ("parameters", "timezone", "intended")}
+    head |= {key: job.fields[key] for key in ("expected", "renamed_from") if key in job.fields}
+    parts = [
+        Part(job.path, {}),
+        Part(steps[0].path, _only(steps[0].fields, (*HEAD_FIELDS, *SHARED_FIELDS))),
+        job,
+        *outer,
+    ]
+    return [
+        first._replace(fields=head, parts=parts),
+        first._replace(fields=step, is_manual_by_default=False),
+        *jobs[1:],
+    ]
+
+
+def split_off_head(first: Mapping[str, Any], steps: Sequence[str]) -> tuple[Fields, Fields]:
+    """Return the job that is the chain itself, and its first step without the fields that this takes from it."""
+    head = {"name": first["chain"], "steps": [*steps], **_only(first, (*HEAD_FIELDS, *SHARED_FIELDS))}
+    return head, _without(first, HEAD_FIELDS) | {"approval": None}
+
+
+def _has_written_steps(job: Mapping[str, Any]) -> bool:
+    """In the long form, `steps` are the names of jobs. A job that takes the place of a chain has none."""
+    steps = job.get("steps")
+    if isinstance(steps, list) and all(isinstance(step, str) for step in cast("list[Any]", steps)):
+        return not (steps or job.get("executor") or any(map(job.get, WORK_OPTIONS)))
+    return "steps" in job
 
 
 def default_parents(step: Mapping[str, Any], earlier: Sequence[Mapping[str, Any]]) -> str | list[str]:
     """Return the `depends_on` of a step that has none. A step with `on` waits for all earlier steps, and any other
     follows the last one that is no handler."""
     if _has_condition(step):
-        names = [each["name"] for each in earlier]
-        return [name for name in names if not any(has_parent(each, name) for each in earlier)]
+        followed = {name for each in earlier for name in list_parents([each.get("depends_on"), each.get("parent_job")])}
+        return [each["name"] for each in earlier if each["name"] not in followed]
     return next(each["name"] for each in reversed(earlier) if each is earlier[0] or not _is_handler(each))
 
 
@@ -239,6 +277,10 @@ def _without(fields: Mapping[str, Any], names: Sequence[str]) -> Fields:
     return {name: value for name, value in fields.items() if name not in names}
 
 
+def _only(fields: Mapping[str, Any], names: Sequence[str]) -> Fields:
+    return {name: value for name, value in fields.items() if name in names}
+
+
 def _name_of(part: Part) -> str:
     name = part.fields.get("name")
     if name is None or name == "" or isinstance(name, (dict, list)):
@@ -251,6 +293,9 @@ def _steps_of(chain: Part) -> list[Part]:
     steps: list[Any] = given if isinstance(given, list) else []
     if not (steps and all(isinstance(step, dict) for step in steps)):
         raise ShortFormError((*chain.path, "steps"), "must be a list of objects such as {name: load, command: make}")
+    if len(steps) > MAX_STEPS:
+        fix = "split it into chains that follow each other with depends_on"
+        raise ShortFormError((*chain.path, "steps"), f"has {len(steps)} steps, and a chain can have {MAX_STEPS}: {fix}")
     return [Part((*chain.path, "steps", index), step) for index, step in enumerate(steps)]
 
 
@@ -265,8 +310,16 @@ def rename_parents(value: Any, names: Mapping[str, str]) -> Any:
 
 
 def has_parent(job: Mapping[str, Any], name: str) -> bool:
-    given = [job.get("depends_on"), job.get("parent_job")]
-    return rename_parents(given, {name: ""}) != given
+    return name in list_parents([job.get("depends_on"), job.get("parent_job")])
+
+
+def list_parents(value: Any) -> list[str]:
+    """Return the names in any form of `depends_on`."""
+    if isinstance(value, dict):
+        return list_parents([value.get("parents"), value.get("job")])
+    if isinstance(value, list):
+        return [name for item in cast("list[Any]", value) for name in list_parents(item)]
+    return [] if value is None else [str(value)]
 
 
 def _combine(parts: Sequence[Part]) -> FileJob:

@@ -108,7 +108,7 @@ class LinkRoutes(ContextResource, tag="links"):
         parameters: The parameters of its runs. Users of the link can't change them.
         env: Environment variables for its runs, at most 64,000 bytes. Users of the link can't change them.
         201: The link. Only this response has its `path`, which contains the secret."""
-        check_environment(request, self._context.require_job(name).value, spec.env)
+        check_environment(request, self._mirror, self._context.require_job(name).value, spec.env)
         usable = self._context.usable_secrets(request)
         owner = await self._owners.owner_for_caller(caller(request))
         id, link = await self._catalog.links.create(name, spec, by=author_of(request), owner=owner, usable=usable)

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from dkronpy.api.base.requests import is_dashboard, route_pattern
 from dkronpy.api.base.responses import HttpError, no_job
@@ -110,9 +111,10 @@ def require_writable(request: web.Request, old: Job | None, new: Job) -> Job:
     return new
 
 
-def check_environment(request: web.Request, job: Job, env: Mapping[str, str]) -> None:
-    """Raise HttpError 403 if the caller may not give these variables to a run of the job."""
-    raise_refusals(find_env_refusals(caller(request).access, job, env))
+def check_environment(request: web.Request, mirror: Mirror, job: Job, env: Mapping[str, str]) -> None:
+    """Raise HttpError 403 if the caller may not give these variables to a run of the job, or of its first step."""
+    first = mirror.definitions.get(job.steps[0], job) if job.steps else job
+    raise_refusals(find_env_refusals(caller(request).access, replace(first, parameters=job.parameters), env))
 
 
 def covers_pattern(access: Access, permission: Permission, pattern: str) -> bool:

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from dkronpy.api.base.responses import encode, join_array
 from dkronpy.api.base.schemas import describe_job
 from dkronpy.api.base.visibility import Visibility
+from dkronpy.core.model.chain_version import find_unfinished_steps
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.runs.execution import ExecutionState
@@ -111,6 +112,8 @@ class JobJsonCache:
             waiting=sum(run.state is ExecutionState.QUEUED or run.is_unsent for run in runs),
             blocked_by=find_blocking_ancestors(self._mirror, job) - hidden,
         )
+        if job.steps:
+            document["unfinished_steps"] = find_unfinished_steps(job, self._mirror.chains.steps_of(job).values())
         for extra in self._extras:
             document.update(extra.compute(job.name, state))
         return encode(document)
@@ -207,7 +210,7 @@ class JobJsonCache:
                     self._cached_jobs.pop(change.name, None)
                     self._search_texts.pop(change.name, None)
                     for job in (change.old, change.new):
-                        for parent in () if job is None else job.parents:
+                        for parent in () if job is None else (*job.parents, job.chain):
                             self._drop_json(parent)
                 case "executors":  # their descriptions say which options are hidden
                     self._cached_jobs.clear()

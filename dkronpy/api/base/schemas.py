@@ -124,6 +124,10 @@ class JobStateSchema(TypedDict):
     """The set that has applied the job, and may prune it; empty if there is none."""
     pruned: bool
     """Whether it is disabled because its set was applied without it."""
+    retired: bool
+    """Whether this step or chain was removed, and only stays until the open runs that have it have ended."""
+    unfinished_steps: list[str]
+    """The steps of a chain that an apply has changed before it was stopped. Runs get the version before that."""
 
 
 def describe_job(
@@ -165,6 +169,8 @@ def describe_job(
         "outage": outage,
         "applied_set": job.applied_set,
         "pruned": job.pruned,
+        "retired": job.retired_by != "",
+        "unfinished_steps": [],  # `JobJsonCache` knows the stored steps
     }
     return {
         **_JOB_KEY_ORDER,

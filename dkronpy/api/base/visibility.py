@@ -117,14 +117,16 @@ class Visibility:
 
     def mark_private_parents(self, job: Job) -> Job:
         """Return the job as the caller may write it. Otherwise it could print return data that their roles hide."""
-        if not job.parents or not self.access.allows(Permission.EDIT):
+        if not (job.parents or job.chain) or not self.access.allows(Permission.EDIT):
             return job
         if self.all_output:
             return replace(job, private_parents=())
         # A parent that doesn't exist yet is created by the same request.
-        steps = self.mirror.chains.steps_of(job).values()
+        jobs = self.mirror.definitions
+        steps = [*self.mirror.chains.steps_of(job).values(), *filter(None, [jobs.get(job.chain)])]
         sources = {*job.parents, *(name for step in steps for name in (step.name, *step.parents))} - {job.name}
-        hidden = self.with_hidden_output(name for name in sources if name in self.mirror.jobs)
+        # A chain hands on the data of its steps.
+        hidden = [name for name in sources if name in jobs and self.with_hidden_output((name, *jobs[name].steps))]
         return replace(job, private_parents=tuple(sorted(hidden)))
 
     def sees_parent(self, job: str, parent: str) -> bool:

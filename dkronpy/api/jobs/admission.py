@@ -7,26 +7,33 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from msgspec.structs import replace
+
 from dkronpy.api.base.known_names import ANY_NAMES, KnownNames, MatchingNames
 from dkronpy.api.base.schemas import JOB_FIELDS
-from dkronpy.api.jobs.apply_chains import ChainReplacement
+from dkronpy.api.jobs.apply_chains import ChainReplacement, add_heads
 from dkronpy.api.jobs.apply_notes import describe_additions, describe_default_nodes
-from dkronpy.api.jobs.apply_plan import JobPlan, RequestedRenames, choose_action
+from dkronpy.api.jobs.apply_plan import JobPlan, RequestedRenames, after_renames, choose_action
 from dkronpy.api.jobs.default_nodes import with_default_nodes
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.validation import MAX_ERRORS, find_warnings, name_in, read_job
+from dkronpy.client.short_form import MAX_STEPS, WORK_OPTIONS
 from dkronpy.core.model.apply_request import ApplyRequest
+from dkronpy.core.model.auth.chain_rights import find_lost_approvals
+from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.dependency import topological_layers
 from dkronpy.core.model.graph_checks import JobGraph, find_graph_errors
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.unknown_fields import MAX_REPORTED_FIELDS, find_unknown_fields, has_option
 from dkronpy.core.options.options import FieldProblem, Problems
+from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.fields import SpecError
 from dkronpy.core.values.scalars import object_or_empty
 from dkronpy.core.values.units import TimeNs
+from dkronpy.storage.catalog.ancestors import find_missing_parents, find_relative_errors
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.catalog.writers.jobs import find_missing_parents, find_relative_errors
+from dkronpy.util.plain_text import join_names
 from dkronpy.util.work import IncrementalWork, finish
 
 if TYPE_CHECKING:
@@ -60,6 +67,8 @@ class Door:
     """Stored jobs that count as deleted."""
     request: ApplyRequest | None = None
     """What files ask for besides their jobs. Only with this are stored chains replaced."""
+    is_trial: bool = False
+    """Whether nothing is saved, so that the stored steps of a chain which the documents lack are in nobody's way."""
 
 
 class Rejection(NamedTuple):
@@ -81,6 +90,8 @@ class Admission:
     removals: dict[str, JobPlan] = field(default_factory=dict[str, JobPlan])
     """The stored jobs that the documents replace under other names."""
     errors: list[Rejection] = field(default_factory=list[Rejection])
+    documents: Sequence[object] = ()
+    """Those that were given, with the heads that follow from them. The `position` of a plan is among these."""
 
     @property
     def problems(self) -> list[FieldProblem]:
@@ -91,13 +102,32 @@ class Admission:
 
 def admit(documents: Sequence[object], door: Door) -> IncrementalWork[Admission]:
     """Decide what to write for jobs as they came: decoded JSON objects, or the `Job` of one that was stored before."""
+    given = len(documents)
+    firsts: list[int] = []
+    if door.dialect is Dialect.BACKUP or (door.request and door.request.chains):
+        documents, firsts = add_heads(documents, lambda name: door.request is None or name in door.request.chains)
     admitting = _Admitting(documents, door)
+    result = admitting.result
+    result.documents = documents
+    yield from _decide(admitting, documents, door)
+    for plan in result.plans.values():
+        if plan.position >= given and plan.old is None:  # Its times have derived from the name of the first step.
+            first = plan.job.steps[0]
+            plan.job = Rename(first, plan.job.name).job(replace(plan.job, name=first))
+    positions = [*range(given), *firsts]
+    result.errors = [each._replace(position=positions[each.position]) for each in result.errors]
+    return result
+
+
+def _decide(admitting: _Admitting, documents: Sequence[object], door: Door) -> IncrementalWork[None]:
     result = admitting.result
     for index, data in enumerate(documents):
         if len(result.errors) >= MAX_ERRORS and door.dialect is not Dialect.BACKUP:
-            return result
+            return
         admitting.read(index, data)
         yield
+    if result.errors and door.dialect is not Dialect.BACKUP and admitting.has_too_many_steps():
+        return  # Checking those together would take long.
     while True:
         count = len(result.plans)
         yield from admitting.check_together()
@@ -106,7 +136,7 @@ def admit(documents: Sequence[object], door: Door) -> IncrementalWork[Admission]
     for plan in chain(result.plans.values(), result.removals.values()):
         admitting.complete(plan)
         yield
-    return result
+    admitting.guard_approvals()
 
 
 def admit_one(document: object, door: Door, others: Sequence[object] = ()) -> JobPlan:
@@ -122,7 +152,10 @@ def order_in_batches(plans: Mapping[str, JobPlan]) -> list[list[str]]:
     """Return the names of the jobs in batches to be written one after the other. The jobs of a batch can be written at
     the same time, because their parents are stored or in an earlier batch. Chains are finished before others are begun,
     because the leader holds back a new job, and checks it in every turn, until its dependents are written."""
-    parents = {name: plan.job.parents for name, plan in plans.items()}
+    parents = {name: (*plan.job.parents, *plan.job.steps) for name, plan in plans.items()}
+    for name, plan in plans.items():
+        if plan.job.first_step and plan.job.chain in plans:  # It gets its nodes from these.
+            parents[name] += plans[plan.job.chain].job.parents
     if any(parents.values()):
         return topological_layers(parents, _BATCH_JOBS)
     names = [*plans]
@@ -138,6 +171,7 @@ class _Admitting:
         self._definitions = door.stored if self._mirror is None else self._mirror.definitions
         self._coming: Collection[str] = {name_in(data) or "" for data in documents}
         self._positions: dict[str, int] = {}
+        self._heads = {name_in(data): each for data in documents if (each := object_or_empty(data)).get("steps")}
         self._renames: RequestedRenames | None = None
         if "renamed_from" in (door.other_fields or ()):
             self._renames = RequestedRenames(documents, door.visibility)
@@ -169,10 +203,9 @@ class _Admitting:
         errors, unknown = self._find_unknown_fields(given, old)
         dialect = door.dialect.of_document(given)
         try:
-            first_step = self._find_first_step(given)
-            job, as_written, notes = read_job(
-                given, dialect, door.known, door.now, old, first_step, self._find_missing_parents
-            )
+            data = self._without_steps(given, old) if old is not None and old.steps else given
+            known = self._with_chain_variables(object_or_empty(given).get("chain") or (old and old.chain))
+            job, as_written, notes = read_job(data, dialect, known, door.now, old, self._find_missing_parents)
         except SpecError as error:
             fields = dict(errors)
             raise SpecError([*errors, *(each for each in error.errors if each[0] not in fields)]) from None
@@ -192,11 +225,32 @@ class _Admitting:
             return Versioned(self._definitions[name], 0) if name in self._definitions else None
         return self._door.visibility.get_job(name) if self._renames is None else self._renames.stored(name)
 
-    def _find_first_step(self, data: object) -> Job | None:
-        if (visibility := self._door.visibility) is None or not (name := object_or_empty(data).get("chain")):
-            return None
-        first = visibility.mirror.chains.first_step(str(name))
-        return first if first is not None and visibility.sees(first.name) else None
+    def _without_steps(self, given: object, old: Job) -> object:
+        """Return the document of a job that takes the place of a chain, if that is meant. Raises SpecError."""
+        data, request = object_or_empty(given), self._door.request
+        if request is None or "steps" in data or not any(map(data.get, ("executor", *WORK_OPTIONS))):
+            return given
+        if data.get("renamed_from") in old.steps or (old.applied_set and old.applied_set == request.applied_set):
+            return data | {"steps": []}
+        problem = f"there is a chain {old.name}, with the steps {join_names(old.steps)}"
+        raise SpecError([("name", f"{problem}: if this job replaces them, write steps: []. Or choose another name")])
+
+    def _with_chain_variables(self, chain: object) -> KnownNames:
+        """A step can name the variables of its chain's schedules like those of the cluster."""
+        known = self._door.known
+        if not chain or known.variables is None:
+            return known
+        head = self._heads.get(str(chain)) or self._definitions.get(str(chain), Job("")).to_document()
+        entries: list[object] = given if isinstance(given := head.get("schedules"), list) else []
+        names = {name for entry in entries for name in object_or_empty(object_or_empty(entry).get("env"))}
+        return known._replace(variables={*known.variables, *names}) if names else known
+
+    def has_too_many_steps(self) -> bool:
+        return any(
+            count > MAX_STEPS
+            for chain, count in Counter(plan.job.chain for plan in self._plans.values()).items()
+            if chain
+        )
 
     def _find_unknown_fields(self, data: object, old: Job | None) -> tuple[Problems, Problems]:
         """Return errors and warnings. The `old` job may keep an unknown option, because earlier releases ignored it."""
@@ -219,6 +273,7 @@ class _Admitting:
         plans = self._plans
         if self._door.dialect is Dialect.BACKUP:
             self._coming = plans
+            self._keep_chains_whole()
         jobs = ChainMap({name: plan.job for name, plan in plans.items()}, self._definitions)
         dependents = Counter[str]()
         for plan in [plan for plan in plans.values() if plan.job.parents]:
@@ -242,20 +297,40 @@ class _Admitting:
         if self._door.dialect is Dialect.BACKUP or not self.result.errors:
             self._check_graph()
 
+    def _keep_chains_whole(self) -> None:
+        """Restore all of a chain or nothing. Its other stored steps stay, because a restore deletes nothing."""
+        plans = self._plans
+        for name, head in self._heads.items():
+            parts = [str(each) for each in (name, *(head["steps"] if isinstance(head["steps"], list) else ()))]
+            if lost := [each for each in parts if each in self._positions and each not in plans]:
+                for plan in [plans[each] for each in parts if each in plans]:
+                    self._reject(plan, [("chain", f"the chain {name} can't be restored without {lost[0]}")])
+            elif name is not None and (plan := plans.get(name)) is not None and plan.old is not None:
+                others = (each for each in plan.old.steps if each not in plans)
+                plan.job = replace(plan.job, steps=tuple(dict.fromkeys((*plan.job.steps, *others))))
+
     def _check_graph(self) -> None:
         door, plans, mirror = self._door, self._plans, self._mirror
         variables = _UNKNOWN_VARIABLES if door.known.variables is None else door.known.variables
         jobs = {name: plan.job for name, plan in plans.items()}
         if door.visibility is None or mirror is None:
             graph = JobGraph(door.stored, {}, ChainIndex(), variables)
-            whole = {"", *(job.chain for job in jobs.values() if job.first_step)}  # The server may have other steps.
-            errors = find_graph_errors(graph, {name: job for name, job in jobs.items() if job.chain in whole})
-        elif door.request or any(job.parents or job.chain or name in mirror.dependents for name, job in jobs.items()):
+            # The server may have the rest of a chain.
+            whole = {"", *(name for name, job in jobs.items() if job.steps and jobs.keys() >= {*job.steps})}
+            errors = find_graph_errors(graph, {name: job for name, job in jobs.items() if job.chain_name in whole})
+        elif door.request or any(
+            job.parents or job.chain_name or name in mirror.dependents or name in mirror.chains
+            for name, job in jobs.items()
+        ):
             conflicts = ()
             if door.request:
                 replacement = ChainReplacement(door.request, plans, door.visibility)
                 self.result.removals, conflicts = replacement.plan_removals(), replacement.find_errors()
-            gone = {*door.removed, *self.result.removals, *(plan.former_name for plan in plans.values())} - {""}
+            heads = (name for name, job in jobs.items() if job.steps and door.is_trial)
+            untried = (step for name in heads for step in mirror.chains.get(name, ()))
+            gone = {*untried, *door.removed, *self.result.removals, *(plan.former_name for plan in plans.values())} - {
+                ""
+            }
             graph = JobGraph(mirror.definitions, mirror.dependents, mirror.chains, variables)
             errors = chain(conflicts, find_graph_errors(graph, dict.fromkeys(gone) | jobs, door.visibility.sees))
         else:
@@ -274,6 +349,8 @@ class _Admitting:
     def complete(self, plan: JobPlan) -> None:
         """Add what depends on the caller, and the warnings."""
         door = self._door
+        if name := plan.job.chain:
+            plan.head = self._plans[name].job if name in self._plans else self._definitions.get(name)
         if plan.action != "deleted":
             if door.visibility is not None:
                 plan.job = door.visibility.mark_private_parents(plan.job)
@@ -283,3 +360,28 @@ class _Admitting:
                 plan.warnings += find_warnings(plan.job)
         if plan.action != "unchanged":
             plan.refusals = door.refusals(self._definitions.get(plan.job.name), plan.job)
+
+    def guard_approvals(self) -> None:
+        """Refuse changes by which a step gets around an approval of its chain."""
+        if (visibility := self._door.visibility) is None or not visibility.access.allows(Permission.EDIT):
+            return
+        plans = self._plans
+        new_names = {plan.former_name: name for name, plan in plans.items() if plan.former_name}
+        touched = {
+            plan.old.chain_name: plan
+            for plan in (*self.result.removals.values(), *plans.values())
+            if plan.old and plan.action != "unchanged"
+        }
+        for name, plan in touched.items():
+            stored = self._definitions.get(plans[name].former_name or name if name in plans else name)
+            if stored is None or not stored.steps:
+                continue
+            old_head = after_renames(stored, new_names)
+            steps = (
+                after_renames(self._definitions[each], new_names) for each in stored.steps if each in self._definitions
+            )
+            before = {step.name: step for step in steps}
+            after = {each: step for each, step in before.items() if each not in self.result.removals}
+            after |= {each: it.job for each, it in plans.items() if each in before or it.job.chain == old_head.name}
+            head = plans[old_head.name].job if old_head.name in plans else old_head
+            plan.refusals = plan.refusals or [*find_lost_approvals(visibility.access, before, after, old_head, head)]

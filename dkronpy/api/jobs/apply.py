@@ -1,8 +1,8 @@
 """POST /v1/apply: validates many jobs, and writes the jobs that are new or differ from their stored versions."""
 
 import asyncio
-from collections.abc import Generator, Iterable, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from itertools import chain
 from operator import attrgetter
 from typing import Annotated, Any, Final, Literal
@@ -19,31 +19,31 @@ from dkronpy.api.base.known_names import with_names
 from dkronpy.api.base.parameters import ExistingJob, InBody
 from dkronpy.api.base.query import QueryFlag
 from dkronpy.api.base.requests import decode_bulk, read_body
-from dkronpy.api.base.responses import FieldErrorSchema, HttpError, encode, to_problem
+from dkronpy.api.base.responses import FieldErrorSchema, encode
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import apply_plan, validation
 from dkronpy.api.jobs.admission import FILE_FIELDS, Admission, order_in_batches
-from dkronpy.api.jobs.apply_chains import refuse_together
+from dkronpy.api.jobs.apply_chains import note_new_version, refuse_together
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
+from dkronpy.api.jobs.apply_writer import ApplyWriter, noting_errors
 from dkronpy.api.jobs.calendars import parse_calendar
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.doors import admit_all, door_of
 from dkronpy.api.jobs.placement import Placements, PlacementSchema, node_warnings
-from dkronpy.api.jobs.rename import check_rename, rename_job
+from dkronpy.api.jobs.rename import check_rename
 from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
 from dkronpy.core.model.apply_request import ApplyRequest
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import CalendarRecord, CalendarRevision
-from dkronpy.core.model.job import TIMING_FIELDS, Job, count_dependents
+from dkronpy.core.model.job import TIMING_FIELDS, Job
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.document import diff_documents
 from dkronpy.core.values.fields import SpecError
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.storage.catalog.writing import EditConflictError, JobError, NameBusyError
-from dkronpy.storage.store.contract import StoreError
+from dkronpy.storage.catalog.writing import NameBusyError
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
 
@@ -120,7 +120,9 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             with other jobs. For forms that check a job while it is typed.
         jobs: A job with `renamed_from: OLD` takes the place of the job OLD, with its history.
         strict: Treat warnings, and jobs that would be refused, as errors.
-        chains: The chains of which `jobs` has all steps. Their other stored steps are deleted.
+        chains: Chains of which `jobs` has all steps, but not the chain itself. That then follows from the first step.
+            A chain's other stored steps are deleted.
+        end_runs: Kill the open runs of the chains that get a new version. Otherwise they end with the old one.
         applied_set: The name of the set to which the jobs belong from now on.
         prune: Disable the set's other jobs, once all jobs are written.
         delete: With `prune`, delete them instead, also those that were pruned earlier.
@@ -142,19 +144,20 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         response = StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await self._context.streams.begin(request, response)
         separator = b"["
-        problems: dict[ApplyAction, str] = {}
-        dependents = count_dependents(plan.job for batch in batches for plan in batch if not plan.problem)
-        for batch in batches:
-            writes = _choose_writes(batch, problems)
-            if not body.dry_run:
-                await asyncio.gather(*(self._write(request, plan, dependents[plan.job.name]) for plan in writes))
-            problems |= {plan.action: plan.problem for plan in batch if plan.problem}
-            if exclusions is not None:
-                await self._mirror.compiler.compile([plan.job for plan in batch], exclusions)
-            rows = [encode(self._describe(plan, exclusions, placements)) async for plan in cooperatively(batch)]
-            await response.write(separator + b",".join(rows))
-            separator = b","
-            await asyncio.sleep(0)
+        writer = ApplyWriter(self._context, request, body, batches)
+        try:
+            while writer.remaining:
+                batch = await writer.write_next()
+                if exclusions is not None:
+                    await self._mirror.compiler.compile([plan.job for plan in batch], exclusions)
+                rows = [
+                    encode(self._describe(plan, body, exclusions, placements)) async for plan in cooperatively(batch)
+                ]
+                await response.write(separator + b",".join(rows))
+                separator = b","
+        except asyncio.CancelledError, ConnectionError:
+            await writer.finish_chains()
+            raise
         await response.write(b"]" if batches else b"[]")
         return response
 
@@ -213,6 +216,8 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         removals |= replaced
         for plan in removals.values():
             self._check_allowed(request, plan, audited=not preview)
+        for plan in plans.values():
+            note_new_version(plan, plans, self._mirror)
         refuse_together([*plans.values(), *replaced.values()])
         # Dependents go first, because a parent can't be deleted before them.
         batches = [*admission.batches, *reversed(order_in_batches(removals))]
@@ -242,30 +247,12 @@ class ApplyRoutes(ContextResource, tag="jobs"):
                 self._auditor.record(author_of(request), AuditAction.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
         elif plan.action == "renamed":
             # A busy name is no reason to give up yet, because `rename_job` waits for it and checks again.
-            with _noting_errors(plan), suppress(NameBusyError):
+            with noting_errors(plan), suppress(NameBusyError):
                 plan.notices = check_rename(self._context, request, plan.former_name, name, plan.written_with)
 
-    async def _write(self, request: Request, plan: JobPlan, dependents: int) -> None:
-        job = plan.job
-        with _noting_errors(plan):
-            if plan.former_name:
-                plan.notices = await rename_job(self._context, request, plan.former_name, job.name, plan.written_with)
-            expect = 0
-            if plan.stored is not None:
-                # A rename rewrites the job and its dependents, but only an edit changes `since`.
-                current = self._mirror.jobs.get(job.name)
-                if current is None or current.value.since != plan.stored.value.since:
-                    current = plan.stored
-                expect = current.revision
-                if plan.action == "pruned":
-                    job = replace(current.value, disabled=True, pruned=True)
-            if plan.action == "deleted":
-                sees = self._visibility_of(request).sees
-                await self._catalog.jobs.delete(job.name, by=author_of(request), expect=expect, can_see=sees)
-            else:
-                await self._catalog.jobs.put(job, by=author_of(request), expect=expect, dependents=dependents)
-
-    def _describe(self, plan: JobPlan, exclusions: Exclusions | None, placements: Placements) -> AppliedSchema:
+    def _describe(
+        self, plan: JobPlan, body: ApplyRequest, exclusions: Exclusions | None, placements: Placements
+    ) -> AppliedSchema:
         """Return the result for a job. With `exclusions`, include the next fires if its schedule changes."""
         name = plan.job.name
         old = plan.old
@@ -286,13 +273,17 @@ class ApplyRoutes(ContextResource, tag="jobs"):
                 for key, job, known in versions
                 if job is not None and _timing(job) and (schedule := readable_schedule(job)) is not None
             }
-        placement = UNSET if plan.problem or plan.job.disabled else placements.describe(plan.job)
+        placement = UNSET if plan.problem or plan.job.disabled or plan.job.steps else placements.describe(plan.job)
         problem = plan.problem or UNSET
         notes = [*plan.notices, *(() if plan.problem else plan.notes)]
         if plan.ended_runs and not plan.problem:
             notes.append(f"the change ends its waiting runs, because they need approval: {join_names(plan.ended_runs)}")
-            if any(step.is_handler for step in self._mirror.chains.steps_of(plan.job).values()):
+            if plan.job.chain and any(step.is_handler for step in self._mirror.chains.steps_of(plan.job).values()):
                 notes.append("a step that ends this way counts as missed, so the steps with on run after it")
+        if plan.older_runs and not plan.problem:
+            runs = join_names([*map(str, plan.older_runs)])
+            go_on = f"its open runs go on with the version that they began with: {runs}. --end-runs kills them instead"
+            notes.append(f"its open runs are killed, and still run their handlers: {runs}" if body.end_runs else go_on)
         warnings = [FieldErrorSchema(*each) for each in plan.warnings]
         details = warnings or UNSET, placement, notes or UNSET, plan.ended_runs or UNSET
         return AppliedSchema("job", name, plan.action, changes, fires, problem, *details)
@@ -303,29 +294,6 @@ def _split_batch(batch: Sequence[JobPlan]) -> list[list[JobPlan]]:
     renames = [[plan] for plan in batch if plan.former_name]
     rest = [plan for plan in batch if not plan.former_name]
     return [*renames, rest] if rest else renames
-
-
-def _choose_writes(batch: Sequence[JobPlan], problems: Mapping[ApplyAction, str]) -> list[JobPlan]:
-    """Return the plans to carry out, and give up those that the `problems` of earlier batches rule out."""
-    writes = [plan for plan in batch if plan.action != "unchanged" and not plan.problem]
-    for plan in writes:
-        if "failed" in problems:
-            plan.give_up("failed", problems["failed"])
-        elif problems and plan.action in ("pruned", "deleted"):  # The job that replaces it may be missing.
-            plan.give_up("refused", "it is not pruned until the other jobs can be written")
-    return [plan for plan in writes if not plan.problem]
-
-
-@contextmanager
-def _noting_errors(plan: JobPlan) -> Generator[None]:
-    try:
-        yield
-    except EditConflictError:
-        plan.give_up("conflict", "someone else changed it in the meantime; apply again")
-    except (HttpError, JobError, StoreError) as error:
-        refusal = to_problem(error)
-        problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
-        plan.give_up("failed" if refusal.status == 503 else "refused", problem)
 
 
 async def preview_exclusions(context: ApiContext, calendars: Mapping[str, Any]) -> Exclusions:

@@ -1,23 +1,52 @@
-"""The rules by which `POST /v1/apply` replaces a chain as a whole. Nothing here writes."""
+"""The rules by which a request with many jobs replaces a chain as a whole. Nothing here writes."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
 from dkronpy.api.jobs.apply_plan import JobPlan
+from dkronpy.client.short_form import split_off_head
 from dkronpy.core.model.apply_request import ApplyRequest
+from dkronpy.core.model.chain_version import find_unfinished_steps, with_stamp
 from dkronpy.core.model.graph_checks import GraphError
 from dkronpy.core.model.job import Job
+from dkronpy.storage.catalog.chain_runs import list_open_runs
+from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.api.base.visibility import Visibility
 
 
+def add_heads(documents: Sequence[object], is_whole: Callable[[str], bool]) -> tuple[list[object], list[int]]:
+    """Return the documents with a head for each chain that only has its steps, as in a backup of 0.6.0. The heads come
+    last. Also return the positions of their first steps."""
+    objects: dict[int, dict[str, Any]] = {index: each for index, each in enumerate(documents) if isinstance(each, dict)}
+    heads = {str(each.get("name")) for each in objects.values() if each.get("steps")}
+    steps = defaultdict[str, list[str]](list)
+    for each in sorted(
+        (each for each in objects.values() if each.get("chain")), key=lambda it: not it.get("first_step")
+    ):
+        steps[str(each["chain"])].append(str(each.get("name")))
+    completed, positions = [*documents], list[int]()
+    for index, each in objects.items():
+        if (
+            each.get("first_step")
+            and (chain := str(each.get("chain"))) in steps
+            and chain not in heads
+            and is_whole(chain)
+        ):
+            head, completed[index] = split_off_head(each, steps[chain])
+            completed.append(head)
+            positions.append(index)
+            heads.add(chain)
+    return completed, positions
+
+
 class ChainReplacement:
-    """The stored jobs that the request's chains replace, and what stands in the way."""
+    """The stored steps that the request's chains no longer have, and what stands in the way."""
 
     def __init__(self, request: ApplyRequest, plans: Mapping[str, JobPlan], visibility: Visibility):
         self._request = request
@@ -25,73 +54,40 @@ class ChainReplacement:
         self._mirror = mirror = visibility.mirror
         self._visibility = visibility
         self._renamed = {plan.former_name for plan in plans.values()}
-        self._errors: list[GraphError] = []
         self._successors: dict[str, str] = {}
-        """For each job that goes, one of the request's jobs that take its place."""
-        steps: dict[str, list[JobPlan]] = {chain: [] for chain in request.chains}
-        for plan in plans.values():
-            if plan.job.chain in steps:
-                steps[plan.job.chain].append(plan)
-        for plan in plans.values():
-            if plan.job.first_step and plan.job.chain in steps:
-                self._replace_chain(plan, steps[plan.job.chain])
-            elif not plan.job.chain and plan.job.name in mirror.chains and (plan.stored is None or plan.former_name):
-                self._replace_chain_by_job(plan)
-
-    def _leftovers(self, jobs: Iterable[Job]) -> list[Job]:
-        return [job for job in jobs if job.name not in self._plans and job.name not in self._renamed]
+        """For each step that goes, the request's job that takes the place of its chain."""
+        for name, plan in plans.items():
+            if plan.job.steps or (plan.old is not None and plan.old.steps):
+                for step in mirror.chains.get(plan.former_name or name, {}).values():
+                    if not (step.name in plans or step.name in self._renamed or step.retired_by):
+                        self._successors |= {} if step.name in plan.job.steps else {step.name: name}
 
     def _is_in_set(self, job: Job) -> bool:
         return bool(job.applied_set) and job.applied_set == self._request.applied_set
 
-    def _replace_chain(self, first: JobPlan, steps: Sequence[JobPlan]) -> None:
-        chain = first.job.chain
-        former_chains = {plan.stored.value.chain for plan in steps if plan.stored and plan.renamed_from}
-        for name in {chain, *former_chains}:
-            gone = self._leftovers(self._mirror.chains.get(name, {}).values())
-            self._successors |= dict.fromkeys((job.name for job in gone), first.job.name)
-        if chain in self._mirror.chains or first.stored is not None:
-            return
-        former = first.renamed_from.removesuffix(first.job.name.removeprefix(chain))
-        parents = {name for plan in steps for name in plan.job.parents}
-        namesakes = filter(None, map(self._visibility.get_job, sorted({chain, former} - parents)))
-        for job in self._leftovers(each.value for each in namesakes):
-            if self._is_in_set(job):
-                self._successors[job.name] = first.job.name
-            else:
-                fix = f"if the chain replaces it, write renamed_from: {job.name} in a step. Or choose another name"
-                self._errors.append(GraphError(first.job.name, "chain", f"there is a job {job.name} already: {fix}"))
-
-    def _replace_chain_by_job(self, plan: JobPlan) -> None:
-        name = plan.job.name
-        steps = self._mirror.chains[name]
-        gone = [job for job in self._leftovers(steps.values()) if self._visibility.sees(job.name)]
-        if name in self._request.chains or not gone:
-            return
-        if plan.former_name in steps or all(map(self._is_in_set, gone)):
-            self._successors |= dict.fromkeys((job.name for job in gone), name)
-        else:
-            first = min(gone, key=lambda job: not job.first_step).name
-            problem = f"there is a chain {name}, with the steps {join_names(sorted(job.name for job in gone))}"
-            fix = f"if this job replaces them, write renamed_from: {first}. Otherwise choose another name"
-            self._errors.append(GraphError(name, "name", f"{problem}: {fix}"))
-
     def plan_removals(self) -> dict[str, JobPlan]:
         stored = {name: self._mirror.jobs[name] for name in self._successors if self._visibility.sees(name)}
         return {
-            name: JobPlan(replace(each.value, disabled=True, pruned=True), each, "deleted")
+            name: JobPlan(replace(each.value, chain=self._successors[name]), each, "deleted")
             for name, each in stored.items()
         }
 
     def find_errors(self) -> Iterator[GraphError]:
-        yield from self._errors
         planned_dependents = defaultdict[str, set[str]](set)
         for name, plan in self._plans.items():
             for parent in plan.job.parents:
                 planned_dependents[parent].add(name)
-            owner = plan.stored.value.chain if plan.stored else ""
-            if owner and plan.job.chain not in ("", owner) and not (plan.renamed_from or owner in self._request.chains):
-                yield GraphError(name, "name", f"{name} is a step of the chain {owner}: choose another name")
+            if (old := plan.old) is None:
+                continue
+            if (
+                old.chain
+                and plan.job.chain not in ("", old.chain)
+                and not (plan.renamed_from or old.chain in self._plans)
+            ):
+                yield GraphError(name, "name", f"{name} is a step of the chain {old.chain}: choose another name")
+            if plan.job.steps and not (old.steps or plan.renamed_from or self._is_in_set(old)):
+                fix = f"if the chain replaces it, write renamed_from: {name} in a step. Or choose another name"
+                yield GraphError(name, "name", f"there is a job {name} already: {fix}")
         affected = {*self._plans, *self._successors, *self._renamed}
         for name, successor in self._successors.items():
             stay = {each for each in self._mirror.dependents.get(name, ()) if each not in affected}
@@ -103,9 +99,26 @@ class ChainReplacement:
                 yield GraphError(successor, "", f"{problem}: change that job, too, or keep the step")
 
 
+def note_new_version(head: JobPlan, plans: Mapping[str, JobPlan], mirror: Mirror) -> None:
+    """Have a stored chain written if its steps differ from its version, and note the runs that keep the old one."""
+    if (old := head.old) is None or not old.steps or head.problem:
+        return
+    stored = mirror.definitions[head.former_name or old.name]
+    steps = (plans[name] for name in head.job.steps if name in plans)
+    is_edited = any(
+        step.old is None or with_stamp(replace(step.job, since=-1), step.old).stamped == -1 for step in steps
+    )
+    if unfinished := find_unfinished_steps(stored, mirror.chains.steps_of(stored).values()):
+        head.notes.append(f"this finishes an earlier apply, which has stopped at {join_names(unfinished)}")
+        head.action = "changed" if head.action == "unchanged" else head.action
+    head.has_new_version = bool(is_edited or unfinished or old.steps != head.job.steps)
+    if head.has_new_version:
+        head.older_runs = [run.head.run_id for run in list_open_runs(mirror, stored.name)]
+
+
 def refuse_together(plans: Collection[JobPlan]) -> None:
-    """Write no step of a chain if one is refused, because half a chain would run."""
-    refused = {plan.job.chain: plan.job.name for plan in plans if plan.problem and plan.job.chain}
+    """Write nothing of a chain if a part of it is refused."""
+    refused = {plan.job.chain_name: plan.job.name for plan in plans if plan.problem and plan.job.chain_name}
     for plan in plans if refused else ():
-        if plan.job.chain in refused and plan.action != "unchanged" and not plan.problem:
-            plan.give_up("refused", f"the chain is not changed, because its step {refused[plan.job.chain]} is refused")
+        if plan.job.chain_name in refused and plan.needs_write:
+            plan.give_up("refused", f"the chain is not changed, because {refused[plan.job.chain_name]} is refused")

@@ -15,7 +15,7 @@ from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.options.options import FieldProblem
 from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.values.fields import SpecError, check_name
-from dkronpy.core.values.scalars import scalar_text
+from dkronpy.core.values.scalars import object_or_empty, scalar_text
 from dkronpy.storage.catalog.job_names import unfinished_executions
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
@@ -58,6 +58,17 @@ class JobPlan:
     notices: Sequence[str] = ()
     """What its rename changes."""
     ended_runs: Sequence[str] = ()
+    head: Job | None = None
+    """The chain of a step, as it will be."""
+    is_renamed: bool = False
+    has_new_version: bool = False
+    """Whether it is a chain whose steps change, so that it is written even if it is unchanged itself."""
+    older_runs: Sequence[int] = ()
+    """The open runs of such a chain."""
+
+    @property
+    def needs_write(self) -> bool:
+        return not self.problem and (self.action != "unchanged" or self.has_new_version)
 
     @property
     def old(self) -> Job | None:
@@ -88,7 +99,7 @@ def choose_action(plan: JobPlan, applied_set: str | None) -> None:
 
 
 def _is_same(job: Job, old: Job) -> bool:
-    if (job.applied_set, job.pruned) != (old.applied_set, old.pruned):
+    if (job.applied_set, job.pruned) != (old.applied_set, old.pruned) or old.retired_by:
         return False
     comparable = replace(
         job,
@@ -122,19 +133,15 @@ def require_no_warnings(plans: Mapping[str, JobPlan], removals: Mapping[str, Job
 
 def find_ended_runs(plan: JobPlan, mirror: Mirror) -> Sequence[str]:
     """Return the ids of the runs that the edit ends, because an approval only holds for one definition."""
-    if plan.stored is None or plan.action == "unchanged":
+    if (old := plan.old) is None or not plan.needs_write or not (old.approval or plan.job.approval):
         return ()
-    old = plan.stored.value
-    name = plan.former_name or old.name
-    first = mirror.chains.first_step(old.chain)
-    if not (old.approval or plan.job.approval or (first and first.approval)):
+    if (
+        keep_revision(replace(plan.job, created=old.created, version=old.version), old).same_work_since
+        and not plan.has_new_version
+    ):
         return ()
-    if keep_revision(replace(plan.job, created=old.created), old).same_work_since:
-        return ()
-    steps = mirror.chains.steps_of(old) if first and first.approval else (name,)
-    unfinished = (each for step in steps for each in unfinished_executions(mirror, step))
-    waiting = (each for each in unfinished if each.state is ExecutionState.QUEUED)
-    return sorted({str(each.run_id) for each in waiting if each.job == name or not each.follows_step})
+    unfinished = unfinished_executions(mirror, plan.former_name or old.name)
+    return sorted({str(each.run_id) for each in unfinished if each.state is ExecutionState.QUEUED})
 
 
 def warn_about_sets(plan: JobPlan, others: Mapping[str, Versioned[Job]]) -> None:
@@ -189,12 +196,28 @@ class RequestedRenames:
         self._visibility = visibility
         self._jobs = jobs = dict[str, Versioned[Job]]() if visibility is None else visibility.jobs
         self._former = _find_former_names(documents)
-        self._requested = {name_in(data) for data in documents if self._former}
-        self._pending = {old: new for new, old in self._former.items() if old in jobs and new not in jobs}
+        objects = [object_or_empty(data) for data in documents if self._former]
+        self._heads = {name_in(data) for data in objects if data.get("steps")}
+        self._requested = {name_in(data) for data in objects}
+        for data in objects:
+            name, chain = name_in(data) or "", str(data.get("chain"))
+            if chain in self._former and self._former.get(name) not in jobs:
+                # The chain is renamed, so its steps have its former name, whether or not they were renamed before.
+                names = (self._former.get(name, name), name)
+                candidates = [f"{self._former[chain]}-{each.removeprefix(f'{chain}-')}" for each in names]
+                if former := next((each for each in candidates if each in jobs), ""):
+                    self._former[name] = former
+        self._pending = {
+            old: new
+            for new, old in self._former.items()
+            if old in jobs and new not in jobs and not (jobs[old].value.steps and new not in self._heads)
+        }
 
     def stored(self, name: str) -> Versioned[Job] | None:
         """Return the stored job that will have this name, as it will be after the renames."""
         former = self._former.get(name, "")
+        if name in self._pending and name in self._heads:  # The job becomes a step of a chain that takes its name.
+            return None
         stored = self._jobs.get(former if former in self._pending else name)
         return stored and Versioned(after_renames(stored.value, self._pending), stored.revision)
 
@@ -216,11 +239,13 @@ class RequestedRenames:
             return
         plan.job = replace(job, hash_id=job.hash_id or hash_id)
         if former in self._pending:
-            if former in self._requested:
+            if former in self._requested and former != job.chain:
                 fix = "remove it, and use that name again only after the rename"
                 raise SpecError([("renamed_from", f"the job {former} is still defined here: {fix}")])
             plan.former_name = former
-        elif former in self._jobs and not (former in self._requested or was_renamed(mirror, former, job.name)):
+        elif former in self._jobs and not (
+            former in self._requested or former in plan.stored.value.steps or was_renamed(mirror, former, job.name)
+        ):
             problem = f"{former} can't be renamed, because {job.name} exists, too: delete one of them"
             raise SpecError([("renamed_from", problem)])
 
@@ -233,8 +258,8 @@ def _warn_if_times_move(plan: JobPlan, former: str) -> None:
 
 
 def after_renames(job: Job, new_names: Mapping[str, str]) -> Job:
-    """Return the job with the new names for itself and its parents."""
-    for name in (job.name, *job.parents):
+    """Return the job with the new names for itself, its parents and its chain."""
+    for name in (job.name, *job.parents, job.chain, *job.steps, *job.undoes):
         if name in new_names:
             job = Rename(name, new_names[name]).job(job)
     return job
@@ -242,7 +267,7 @@ def after_renames(job: Job, new_names: Mapping[str, str]) -> Job:
 
 async def warn_about_lookalikes(plans: Mapping[str, JobPlan], others: Mapping[str, Versioned[Job]]) -> None:
     """Warn of each new job that seems to be one of the `others` under a new name."""
-    created = [plan for plan in plans.values() if plan.action == "created" and not plan.job.is_external]
+    created = [plan for plan in plans.values() if plan.action == "created" and plan.job.executor_config]
     if not created:
         return
     commands = {plan.job.executor_config.get("command") for plan in created}  # This rules out most jobs quickly.
@@ -265,12 +290,13 @@ def _identities(job: Job) -> Iterator[tuple[object, ...]]:
 
 
 def plan_removals(request: ApplyRequest, others: Mapping[str, Versioned[Job]]) -> dict[str, JobPlan]:
-    """Return the plans for those of the `others` that belong to the request's set."""
+    """Return the plans for those of the `others` that belong to the request's set. A chain is disabled as a whole."""
     action: ApplyAction = "deleted" if request.delete else "pruned"
     return {
         name: JobPlan(replace(stored.value, disabled=True, pruned=True), stored, action)
         for name, stored in others.items()
-        if stored.value.applied_set == request.applied_set and (request.delete or not stored.value.pruned)
+        if stored.value.applied_set == request.applied_set and not stored.value.retired_by
+        if request.delete or not (stored.value.pruned or stored.value.chain)
     }
 
 
@@ -281,17 +307,18 @@ def find_removal_errors(
     visibility: Visibility,
 ) -> Iterator[str]:
     """Yield why the removals look like a mistake, such as a wrong directory, or are impossible."""
-    kept = sum(plan.stored.value.applied_set == request.applied_set for plan in plans.values() if plan.stored)
-    lost = sorted(name for name, plan in removals.items() if plan.stored and not plan.stored.value.pruned)
+    kept = sum(old.applied_set == request.applied_set for plan in plans.values() if (old := plan.old) and not old.chain)
+    lost = sorted(name for name, plan in removals.items() if plan.old and not (plan.old.pruned or plan.old.chain))
     if len(lost) > kept and not request.force:
         share = f"{len(lost)} of the {len(lost) + kept} jobs of the set {request.applied_set}"
         yield f"it would remove {share} ({join_names(lost)}): check that no file is missing, or add --force"
     mirror = visibility.mirror
     renamed = {plan.former_name for plan in plans.values()}
-    dependents = {child for name in removals for child in mirror.dependents.get(name, ())}
-    outside = (mirror.jobs[name].value for name in sorted(dependents.difference(plans, removals, renamed)))
+    removed = {*removals, *(step for plan in removals.values() for step in plan.job.steps)}
+    dependents = {child for name in removed for child in mirror.dependents.get(name, ())}
+    outside = (mirror.jobs[name].value for name in sorted(dependents.difference(plans, removed, renamed)))
     for job in (*(plan.job for plan in plans.values()), *outside):
-        parents = [parent for parent in job.parents if parent in removals]
+        parents = [parent for parent in job.parents if parent in removed]
         if parents and (request.delete or not (job.disabled or request.force)):
             name = job.name if job.name in plans or visibility.sees(job.name) else "a job that your roles don't show"
             fix = "remove or change that job, too" + ("" if request.delete else ", or add --force")

@@ -159,13 +159,11 @@ class JobFilters(msgspec.Struct):
 
 
 async def _fold_chains(jobs: list[Versioned[Job]], request: Request, context: ApiContext) -> list[Versioned[Job]]:
-    """Replace later steps by their first step, if the caller may see that."""
-    chains = context.services.mirror.chains
-    if not chains:
+    """Replace steps by their chain, if the caller may see that."""
+    if not context.services.mirror.chains:
         return jobs
     visible = context.visibility(request).jobs
-    firsts = {chain: first.name async for chain in cooperatively([*chains]) if (first := chains.first_step(chain))}
-    folded = (visible.get(firsts.get(stored.value.chain, ""), stored) for stored in jobs)
+    folded = (visible.get(stored.value.chain, stored) for stored in jobs)
     by_name = {stored.value.name: stored async for stored in cooperatively(folded)}
     return [by_name[name] for name in sorted(by_name)]
 

@@ -10,8 +10,8 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
 from dkronpy.core.values.scalars import object_or_empty
 
-MEMBERSHIP_FIELDS: Final = ("chain", "first_step", "on")
-KEPT_FIELDS: Final = ("shadow", "approval", "rollout", *MEMBERSHIP_FIELDS)
+MEMBERSHIP_FIELDS: Final = ("chain", "first_step", "on", "undoes")
+KEPT_FIELDS: Final = ("shadow", "approval", "rollout", "steps", *MEMBERSHIP_FIELDS)
 """Losing one of these by accident would start unwanted runs. null removes them, but only `false` ends a shadow."""
 
 
@@ -42,19 +42,14 @@ def find_kept_fields(
     return {field: stored[field] for field in (*left_out, *suggested) if field in stored}
 
 
-def with_kept_fields(data: dict[str, Any], old: Job | None, first_step: Job | None = None) -> dict[str, Any]:
+def with_kept_fields(data: dict[str, Any], old: Job | None) -> dict[str, Any]:
     """Return a job's JSON object with what it keeps of the `old` job: `KEPT_FIELDS`, and the values for the markers of
-    hidden options. The approval of its chain's stored `first_step` stays with whichever step is the first."""
-    if first_step is not None and first_step.approval is not None:
-        if data.get("first_step"):
-            data = {"approval": first_step.approval.to_document()} | data
-        elif old is not None and old.first_step and old.chain == first_step.chain and "first_step" in data:
-            data = {"approval": None, **data}
+    hidden options."""
     if old is None:
         return data
-    if old.chain == old.name and data.get("renamed_from"):  # A step that takes the name of its chain is no longer one.
-        data = {"chain": "", **data}
-    if old.shadow or old.approval or old.rollout or old.chain:
+    if old.steps and old.hash_id:  # The times of a chain of 0.6.0 derive from the name of its first step.
+        data = {"hash_id": old.hash_id, **data}
+    if old.shadow or old.approval or old.rollout or old.chain_name:
         data = data | find_kept_fields(data, old.to_document())
     return restore_hidden_options(data, old) if find_marker_fields(data) else data
 

@@ -29,11 +29,14 @@ def describe_node_filter(only: NodeFilter | None) -> NodeFilterSchema | None:
 
 def read_node_filter(services: Services, job: Job, spec: RunSpec, *, ignores_drains: bool = False) -> NodeFilter | None:
     """Return the filter that a request asks for, if any. Raises HttpError 400."""
-    repeats_job = spec.tags == job.tags and not job.chain  # A program for Dkron may send the whole job as the body.
+    repeats_job = (
+        spec.tags == job.tags and not job.chain_name
+    )  # A program for Dkron may send the whole job as the body.
     if not spec.nodes and (repeats_job or not spec.tags):
         return None
     only = NodeFilter(tuple(sorted(set(spec.nodes or ()))), spec.tags, ignores_drains=ignores_drains)
     candidates = candidates_of(services)
+    job = services.mirror.definitions.get(job.steps[0], job) if job.steps else job
     _check_tags(candidates, job, only)
     _check_names(candidates, job, only)
     steps = services.mirror.chains.steps_of(job)

@@ -46,6 +46,8 @@ class Placements:
         self._cache: dict[tuple[object, ...], PlacementSchema] = {}
 
     def describe(self, job: Job) -> PlacementSchema:
+        if job.steps:
+            return PlacementSchema(0, len(self._members), "as a chain", "each of its steps has its own nodes")
         fit = self._candidates.for_job(job)
         key = (job.executor, fit.refusing, job.every_node, *(job.tags.items() or fit.alive))
         if key not in self._cache:
@@ -54,7 +56,7 @@ class Placements:
 
     def warnings(self, job: Job) -> list[tuple[str, str]]:
         """Warn of a job that runs nowhere. Nodes that are down or drained count, so that a reboot changes nothing."""
-        if job.disabled or job.is_external or "no_node" in job.intended:
+        if job.disabled or job.is_external or job.steps or "no_node" in job.intended:
             return []
         fit = self._candidates.for_job(job)
         if fit.alive or fit.absent:
@@ -110,6 +112,8 @@ def node_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]]]:
 
     def warnings(job: Job) -> list[tuple[str, str]]:
         nonlocal candidates
+        if job.steps:
+            return []
         if withholds_secrets(job) and any(member.dials_out for member in services.cluster.members()):
             fix = "Choose its nodes with tags, or write intended: [every_node] to send it there"
             return [("tags", f"the job has secrets and no tags, so it doesn't run on agents that dial out. {fix}")]
@@ -134,7 +138,7 @@ def refusal_warnings(services: Services) -> Callable[[Job], list[tuple[str, str]
     candidates = candidates_of(services)
 
     def warnings(job: Job) -> list[tuple[str, str]]:
-        if job.is_external:
+        if job.is_external or job.steps:
             return []
         fit = candidates.for_job(job)
         if fit.alive or fit.absent or not fit.refusing or (obstacle := executor_obstacle(job, fit.refusing)) is None:

@@ -2,8 +2,9 @@
 
 import asyncio
 import dataclasses
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterator, Mapping
 from contextlib import suppress
+from itertools import chain
 from typing import Annotated, Final
 
 import msgspec
@@ -11,18 +12,19 @@ from aiohttp.web import Request
 
 from dkronpy.api.base.access import author_of, raise_refusals
 from dkronpy.api.base.context import ApiContext
-from dkronpy.api.base.known_names import graph_of
+from dkronpy.api.base.known_names import ALL_NAMES, graph_of
 from dkronpy.api.base.parameters import InBody, JobName
 from dkronpy.api.base.responses import HttpError, no_job, retry_later
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.visibility import Visibility
+from dkronpy.api.jobs.apply_plan import after_renames
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.graph_checks import JobGraph, find_lost_variables
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.parent_variables import variable_name
 from dkronpy.core.planner.state.rename import Rename, RenameStage
 from dkronpy.core.values.document import Document
-from dkronpy.core.values.fields import Name
+from dkronpy.core.values.fields import Name, parse_document
 from dkronpy.storage.catalog.writing import JobError
 
 WAIT_SECONDS: Final = 10.0
@@ -48,11 +50,21 @@ class RenameRoutes(ContextResource, tag="jobs"):
     async def rename_job(
         self, request: Request, name: JobName, body: Annotated[RenameSpec, InBody(required=True)]
     ) -> RenamedSchema:
-        """Rename a job, with its history, dependents and silences. Its runs in flight continue.
+        """Rename a job, with its history, dependents and silences. Its runs in flight continue. The steps of a chain
+        follow it.
 
         Your roles must allow you to write the job under both names, and to edit its dependents. The request waits up to
         10 seconds. If it then responds with 503, the rename still takes place."""
-        return RenamedSchema(body.name, name, await rename_job(self._context, request, name, body.name))
+        steps = [step for step in self._context.require_job(name).value.steps if step.startswith(f"{name}-")]
+        new_names = {name: body.name} | {step: body.name + step.removeprefix(name) for step in steps}
+        if steps:
+            _check_variables(graph_of(self._mirror), new_names, (), self._visibility_of(request))
+        for old, new in new_names.items() if steps else ():
+            check_rename(self._context, request, old, parse_document(RenameSpec, {"name": new}).name, ALL_NAMES)
+        notices: list[str] = []
+        for old, new in new_names.items():
+            notices += await rename_job(self._context, request, old, new, ALL_NAMES if steps else ())
+        return RenamedSchema(body.name, name, [*dict.fromkeys(notices)])
 
 
 def check_rename(context: ApiContext, request: Request, old: str, new: str, rewritten: Container[str]) -> list[str]:
@@ -73,18 +85,22 @@ def check_rename(context: ApiContext, request: Request, old: str, new: str, rewr
         if not all(visibility.allows(Permission.EDIT, name) for name in services.mirror.dependents.get(old, ())):
             raise_refusals([("name", f"{old!r} is the parent of jobs that you may not edit: ask an administrator")])
     services.catalog.renames.check(rename)
-    _check_variables(graph_of(services.mirror), rename, job, rewritten, visibility)
+    _check_variables(graph_of(services.mirror), {old: new}, rewritten, visibility)
     return list(_find_notices(context, request, job, renamed))
 
 
 def _check_variables(
-    before: JobGraph, rename: Rename, job: Job, rewritten: Container[str], visibility: Visibility
+    before: JobGraph, new_names: Mapping[str, str], rewritten: Container[str], visibility: Visibility
 ) -> None:
-    """Raise JobError if another job uses a variable that has the old name in it."""
-    others = [before.stored[name] for name in sorted(before.concerned_by(job))]
-    after = dataclasses.replace(before, written={each.name: each for each in map(rename.job, (job, *others))})
-    for other in others:
-        if other.name not in rewritten and (lost := find_lost_variables(before, after, other, rename.job(other))):
+    """Raise JobError if another job uses a variable that has an old name in it."""
+    others = [
+        before.stored[name]
+        for name in sorted({*chain(*(before.concerned_by(before.stored[old]) for old in new_names))})
+    ]
+    jobs = (after_renames(job, new_names) for job in (*map(before.stored.__getitem__, new_names), *others))
+    after = dataclasses.replace(before, written={job.name: job for job in jobs})
+    for other in (each for each in others if each.name not in rewritten):
+        if lost := find_lost_variables(before, after, other, after_renames(other, new_names)):
             user = other.name if visibility.sees(other.name) else "a job that your roles don't show"
             fix = "change both jobs in one file, with renamed_from, and apply that"
             raise JobError("name", f"{user} uses the variable ${lost[0]}, which has the old name in it: {fix}")

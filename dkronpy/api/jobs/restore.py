@@ -73,6 +73,7 @@ class JobBackup:
         ]
         """The name of each invalid item, or its index if it has no name, and its error."""
         self._plans = admission.plans
+        self._items = [*admission.documents]
         self._batches = admission.batches
         self.jobs: dict[str, Job] = {}
         self.counters: dict[str, JobState] = {}
@@ -82,9 +83,12 @@ class JobBackup:
             if plan.old is not None and plan.old.source:
                 self.refused.append((name, OwnedByDirectoryError.job(plan.old)))
                 continue
-            self.counters[name], applied = extras[plan.position]
+            position = plan.position if plan.position < len(names) else self._plans[plan.job.steps[0]].position
+            self.counters[name], applied = extras[position]
+            if position != plan.position:  # The backup only has the steps of this chain.
+                self.counters[name] = JobState()
             self.jobs[name] = replace(plan.job, **asdict(applied)) if applied.applied_set else plan.job
-            if found := notes[plan.position]:
+            if found := notes[position]:
                 self.amendments[name] = [f"{field}: {message}" for field, message in found]
 
     def require_all(self) -> None:
@@ -106,14 +110,17 @@ class JobBackup:
             job, plan = self.jobs[name], self._plans[name]
 
             def make(current: Job | None) -> Job:
-                return job if current is plan.old else admit_one(self._items[plan.position], self._door).job
+                if current is plan.old or job.chain_name:  # A part of a chain can't be admitted by itself.
+                    return job
+                return admit_one(self._items[plan.position], self._door).job
 
             await writer.put(
                 job,
                 by=by,
                 state=self.counters[name],
                 backdate=since.get(name),
-                dependents=dependents[name],
+                dependents=0 if job.chain else dependents[name],
+                whole_chain=job.chain_name in self.jobs,
                 restoring=True,
                 make=make,
             )

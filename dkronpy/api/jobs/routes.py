@@ -1,5 +1,6 @@
 """/v1/jobs: list, read, create, replace, change, delete, toggle and run jobs."""
 
+import asyncio
 from collections.abc import Callable
 from functools import partial
 from operator import attrgetter, itemgetter
@@ -10,7 +11,7 @@ import msgspec
 from aiohttp.web import Request, Response
 
 from dkronpy.api.base import requests, responses
-from dkronpy.api.base.access import author_of, caller, check_environment, require_writable
+from dkronpy.api.base.access import author_of, caller, check_environment, raise_refusals, require_writable
 from dkronpy.api.base.days import with_days
 from dkronpy.api.base.describe import ETAG, Doc, HttpHeader, JobDocument, JsonObject, extended_json, schema_ref
 from dkronpy.api.base.idempotency import result_gone
@@ -34,6 +35,7 @@ from dkronpy.api.jobs.validation import (
     name_in,
 )
 from dkronpy.core.dkron_compat import lowercase_keys
+from dkronpy.core.model.auth.chain_rights import find_deletion_refusals
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import build_trigger_env
@@ -48,6 +50,7 @@ from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writers.jobs import JobWriteResult
+from dkronpy.util.tasks import shielded
 from dkronpy.util.time_slices import cooperatively
 
 _DEFINITION_SORTS: Final = ("displayname", "schedule", "timezone", "owner", "executor", "disabled")
@@ -191,14 +194,24 @@ class JobRoutes(ContextResource, tag="jobs"):
         return self._respond(request, written, status=200, warnings=notes + warnings)
 
     @_edit_route("DELETE /v1/jobs/{job}", errors=[409, 503, 507])
-    async def delete_job(self, request: Request, name: JobName, take: TakeFlag) -> responses.JsonResponse[JobDocument]:
-        """Delete a job without dependents. Its runs in flight continue. It can be brought back for 7 days.
-        Returns the deleted job."""
+    async def delete_job(
+        self, request: Request, name: JobName, take: TakeFlag, force: QueryFlag
+    ) -> responses.JsonResponse[JobDocument]:
+        """Delete a job without dependents, or a chain with its steps. It can be brought back for 7 days.
+
+        Its executions in flight continue, but a chain starts no further steps. A single step stays until the open runs
+        of its chain have ended. Returns the deleted job.
+
+        force: Delete a chain even if a run has yet to run a step with `on`."""
         stored = self._context.require_job(name)
         body = self._context.job_body(request, stored)
         expect = requests.expected_revision(request, stored.revision)
-        sees = self._visibility_of(request).sees
-        await self._catalog.jobs.delete(name, by=author_of(request), expect=expect, take=take, can_see=sees)
+        visibility = self._visibility_of(request)
+        raise_refusals([*find_deletion_refusals(visibility.access, self._mirror.chains, stored.value)])
+        delete = partial(self._catalog.chains.delete, by=author_of(request), take=take, can_see=visibility.sees)
+        await shielded(
+            asyncio.ensure_future(delete(name, expect=expect, force=force))
+        )  # A chain takes several commits.
         return responses.respond_bytes(request, body)
 
     @_edit_route("POST /v1/jobs/{job}/toggle", replay=_replay_write)
@@ -230,7 +243,7 @@ class JobRoutes(ContextResource, tag="jobs"):
         usable = self._context.usable_secrets(request)
 
         def trigger(job: Job, now: TimeNs) -> TriggerRecord:
-            check_environment(request, job, spec.env)
+            check_environment(request, self._mirror, job, spec.env)
             dated = with_days(spec, job, now)
             record = to_trigger(dated, job.parameters, now=now, by=author_of(request), usable_secrets=usable)
             only = read_node_filter(self._services, job, spec)

@@ -11,6 +11,7 @@ from dkronpy.api.jobs.dialects import Dialect, amend, translate
 from dkronpy.api.jobs.kept_fields import with_kept_fields, with_kept_values, without_removed_options
 from dkronpy.api.jobs.timing_mistakes import find_timing_errors, find_timing_mistakes
 from dkronpy.core.model.calendar import Blackout
+from dkronpy.core.model.chain_version import find_head_fields
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.model.job_variables import (
     find_variable_errors,
@@ -76,14 +77,13 @@ def read_job(
     known: KnownNames,
     now: TimeNs,
     old: Job | None = None,
-    first_step: Job | None = None,
     check: Callable[[Job], executors.Problems] = lambda _: [],
 ) -> ReadJob:
     """Return the job that a decoded JSON object describes, in the short or the long form. Raises SpecError with every
     problem, including those that `check` finds.
 
     `old` is the stored job of that name. Its unchanged schedule, executor options and processors are not checked again,
-    and it supplies what `kept_fields.py` says, as does the `first_step` of the job's chain."""
+    and it supplies what `kept_fields.py` says."""
     if isinstance(data, Job):  # It was stored before, so only what it refers to can be missing.
         own_errors = [*find_variable_errors(data, ALL_NAMES)]
         lost = (each for each in find_variable_errors(data, known.variables or ()) if each not in own_errors)
@@ -93,7 +93,7 @@ def read_job(
     if not isinstance(data, dict):
         return ReadJob(job := parse_job(data), job, [])  # This raises the error.
     document, notes = translate(data, dialect)
-    document = with_kept_fields(document, old, first_step)
+    document = with_kept_fields(document, old)
     if dialect is not Dialect.BACKUP:
         try:
             return ReadJob(*_check(document, dialect, known, now, old, check, amended=False), notes)
@@ -125,7 +125,8 @@ def _check(
         return job if dialect.is_foreign else _with_own_meaning(job, old, known)
 
     def find_errors(job: Job) -> Iterator[tuple[str, str]]:
-        yield from _executor_errors(job, old, dialect, known)
+        yield from () if job.steps else _executor_errors(job, old, dialect, known)
+        yield from () if dialect is Dialect.BACKUP and not job.first_step else find_head_fields(job, old)
         if too_slow := find_budget_errors(job, old, restoring=dialect is Dialect.BACKUP):
             yield from too_slow
             return
@@ -328,6 +329,8 @@ def _find_mistakes(job: Job) -> list[tuple[str, str]]:
         problem = f"the job gets no return data from {', '.join(job.private_parents)}, whose output your roles hide"
         field = "parent_job" if job.parent_job else "depends_on"
         warnings.append((field, f"{problem}: let somebody who may read it change this job"))
+    if job.steps:
+        return warnings
     if problems := executors.config_warnings(job.executor, config):
         return [*warnings, *problems]
     if (executor := executors.find_executor(job.executor)) is None:

@@ -90,6 +90,10 @@ def _select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, 
         raise invalid(error.field, str(error)) from None
 
 
+def _is_former(step: Execution) -> bool:
+    return step.shared is None or not step.shared.run_id
+
+
 class BackfillState(StrEnum):
     RUNNING = "running"
     """Some fires have not started yet, or their runs are in flight."""
@@ -184,6 +188,8 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         now = self._now()
         spec, start, end = _parse(data, job.value, now)
         check_startable(job.value)
+        if job.value.chain:
+            raise HttpError(409, f"job {name!r} is a step and has no schedule of its own: backfill {job.value.chain}")
         if job.value.dependency is not None:
             detail = f"job {name!r} runs after other jobs and has no schedule of its own: backfill its parents"
             raise HttpError(409, detail)
@@ -260,12 +266,18 @@ class BackfillRoutes(ContextResource, tag="jobs"):
     async def _read_past(self, job: Job, since: TimeNs, until: TimeNs | None, backfilled: _TimeRanges) -> JobPast:
         cursor = self._mirror.cursor
         state = state_of(self._mirror, job.name)
+        executions = await self._read_executions(job.name, since, until)
         later_steps: list[Execution] = []
-        for name in [name for name, step in self._mirror.chains.steps_of(job).items() if step.is_later_step]:
-            later_steps += (await self._executions.newest(ExecutionQuery(job=name, since=since)))[0]
+        if job.steps and self._mirror.definitions.get(job.steps[0], job).created == job.created:
+            # The chain comes from 0.6.0, whose runs only the steps have recorded.
+            executions += filter(_is_former, await self._read_executions(job.steps[0], since, until))
+            for name in job.steps[1:]:
+                later_steps += filter(
+                    _is_former, (await self._executions.newest(ExecutionQuery(job=name, since=since)))[0]
+                )
         return JobPast(
             edits=await self._catalog.jobs.list_edits(job.name),
-            executions=await self._read_executions(job.name, since, until),
+            executions=executions,
             backfilled=backfilled,
             exclusions=self._context.exclusions,
             is_decided=lambda fire: cursor is not None and is_decided(cursor.value, state, job, fire),

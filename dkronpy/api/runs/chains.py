@@ -17,7 +17,9 @@ from dkronpy.api.runs.routes import RunInPath, no_run, parse_run_id
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.dependency import ParentOutcome
 from dkronpy.core.model.runs.execution import ExecutionKey, ParentStatus
-from dkronpy.core.related_runs.chain_progress import ChainState, ChainStep, StepRun, StepState, chain_state
+from dkronpy.core.model.runs.explanation import explain_reason
+from dkronpy.core.related_runs.chain_progress import ChainState, StepProgress, StepRun, StepState, chain_state
+from dkronpy.core.related_runs.recorded_steps import without_heads
 from dkronpy.util.plain_text import join_names
 
 
@@ -53,6 +55,14 @@ class ChainStepSchema(msgspec.Struct, frozen=True):
     """The runs that don't count, because this step or one before it ran again, and reruns that were skipped."""
 
 
+class ChainTrySchema(msgspec.Struct, frozen=True):
+    """The run of a job that has `steps`."""
+
+    job_name: str
+    runs: list[ChainRunSchema]
+    """Its tries, the one that counts first. Each has one execution, with the outcome."""
+
+
 class ChainSchema(msgspec.Struct, frozen=True):
     """One run of a chain."""
 
@@ -65,6 +75,8 @@ class ChainSchema(msgspec.Struct, frozen=True):
     """Each step comes after its parents."""
     truncated: bool
     """Whether steps or reruns may be missing, because there are too many steps or newer runs to search."""
+    chains: list[ChainTrySchema]
+    """The chains whose steps these are. One that has not begun is also among the `steps`."""
 
 
 class ChainRoutes(ContextResource, tag="executions"):
@@ -72,7 +84,7 @@ class ChainRoutes(ContextResource, tag="executions"):
     async def get_chain(self, request: Request, name: JobName, id: RunInPath, last_line: LastLineFlag) -> ChainSchema:
         """The chain to which a run belongs: the runs that led to it, and all steps that follow from those.
 
-        Steps that the caller may not see are left out, and don't count for the chain's state. The search covers
+        Steps that the caller may not see are left out, and only count through their chain. The search covers
         up to 1,000 steps and their newest 20,000 executions."""
         run_id = parse_run_id(id)
         if not await allows_run(self._context, request, Permission.VIEW, name, run_id):
@@ -89,17 +101,23 @@ class ChainRoutes(ContextResource, tag="executions"):
         by_key = {execution.key: item for execution, item in zip(executions, described, strict=True)}
         state = chain_state(steps)
         ended = state not in (ChainState.RUNNING, ChainState.WAITING)
-        names = {step.job for step in steps}
-        schemas = [_describe(step, names, visibility, by_key) for step in steps]
-        return ChainSchema(state, ended, schemas, chain.is_truncated)
+        shown = without_heads(steps)
+        names = {step.job for step in shown}
+        schemas = [_describe(step, names, visibility, by_key) for step in shown]
+        heads = [
+            ChainTrySchema(step.job, [_describe_run(run, by_key) for run in (*step.runs, *step.earlier_runs)])
+            for step in steps
+            if step.record or step.job in self._mirror.chains
+        ]
+        return ChainSchema(state, ended, schemas, chain.is_truncated, heads)
 
-    async def _may_see(self, request: Request, step: ChainStep) -> bool:
+    async def _may_see(self, request: Request, step: StepProgress) -> bool:
         run_id = min((run.run_id for run in (*step.runs, *step.earlier_runs)), default=MAX_RUN_ID)
         return await allows_run(self._context, request, Permission.VIEW, step.job, run_id)
 
 
 def _describe(
-    step: ChainStep,
+    step: StepProgress,
     visible_steps: Container[str],
     visibility: Visibility,
     executions: Mapping[ExecutionKey, ExecutionSchema],
@@ -118,12 +136,12 @@ def _describe(
     )
 
 
-def _explain(step: ChainStep, causes: str) -> str:
+def _explain(step: StepProgress, causes: str) -> str:
     last = step.runs[0].executions[-1] if step.runs and step.runs[0].executions else None
     match step.state:
         case StepState.NOT_NEEDED if last is not None:
-            return last.error
-        case StepState.SUCCESS if step.runs[0].status is ParentStatus.NOTHING_TO_DO:
+            return last.error or explain_reason(last)
+        case StepState.SUCCESS if step.runs and step.runs[0].status is ParentStatus.NOTHING_TO_DO:
             return "it had nothing to do"
         case StepState.BLOCKED:
             return f"{causes} did not succeed"

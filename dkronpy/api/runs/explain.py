@@ -18,7 +18,7 @@ from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs.graph import waiting_parent_runs
 from dkronpy.api.jobs.placement import candidates_of
 from dkronpy.api.runs.executions import MAX_RUN_ID, RUN_NUMBER_SCHEMA
-from dkronpy.api.runs.explain_records import JobMoment, MomentReader, due_time, group_by_run
+from dkronpy.api.runs.explain_records import JobMoment, MomentReader, due_time
 from dkronpy.api.runs.explain_words import (
     FireVerdict,
     VerdictText,
@@ -37,7 +37,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason,
 from dkronpy.core.model.runs.explanation import NO_NODE_TEXT, advice_for_reason, describe_obstacle
 from dkronpy.core.planner.missing_nodes import executor_obstacle, join_names_with_verb, max_node_wait, unknown_last_node
 from dkronpy.core.planner.placement.targeting import MatchingNodes, node_count
-from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.run import Run, group_by_run
 from dkronpy.core.planner.timing.backlog import is_decided
 from dkronpy.core.planner.timing.fires import catchup_window, last_fire, next_fire, readable_schedule
 from dkronpy.core.schedule.wording import TimeFormatter, zone_time_formatter

@@ -1,6 +1,5 @@
 """Looks up a job's definition, its fire (due time) and its runs at a given time, for `explain.py`."""
 
-import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -9,6 +8,7 @@ from dkronpy.api.base.context import ContextUser
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Trigger
 from dkronpy.core.planner.results.external_runs import MAX_EARLY_START_NS
+from dkronpy.core.planner.run import group_by_run
 from dkronpy.core.planner.timing.backlog import edit_in_force
 from dkronpy.core.planner.timing.fires import next_fire, readable_schedule
 from dkronpy.core.schedule import Schedule
@@ -107,8 +107,3 @@ class MomentReader(ContextUser):
 def due_time(execution: Execution) -> TimeNs:
     """Return when a run should have started. For a backfill, that is long before the run was created."""
     return execution.fire or execution.run_id
-
-
-def group_by_run(executions: Sequence[Execution]) -> list[list[Execution]]:
-    """Divide executions, which are ordered by run, into runs."""
-    return [list(run) for _, run in itertools.groupby(executions, key=lambda execution: execution.run_id)]

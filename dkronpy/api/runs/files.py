@@ -21,8 +21,9 @@ from dkronpy.api.base.schemas import Int64
 from dkronpy.api.runs.executions import ExecutionId, require_execution
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.runs import files
-from dkronpy.core.model.runs.execution import Archive, execution_id
+from dkronpy.core.model.runs.execution import execution_id
 from dkronpy.core.model.runs.files import MAX_PART_BYTES, FileEntry, FilesError
+from dkronpy.core.model.runs.node_results import Archive
 from dkronpy.storage.history.archives import read_archive
 from dkronpy.storage.history.contract import HistoryError
 

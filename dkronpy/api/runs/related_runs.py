@@ -10,12 +10,13 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.api.base.context import ContextUser
-from dkronpy.api.runs.explain_records import group_by_run
+from dkronpy.api.runs.chain_tries import ChainTryReader
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution
-from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.run import Run, group_by_run
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
 from dkronpy.core.related_runs.chain_progress import ChainProgress, StepRun
+from dkronpy.core.related_runs.recorded_steps import list_recorded_steps
 from dkronpy.core.related_runs.reruns import RunSeries
 from dkronpy.core.values.units import DAY, HOUR, MINUTE, SECOND, TimeNs
 from dkronpy.storage.catalog.job_names import state_of
@@ -53,7 +54,10 @@ class RelatedRunReader(ContextUser):
         """Return the chain of this run, or None if there is no such run. It has all steps, whoever may see them.
         Raises HistoryError or StoreError, because an outdated answer could say that the chain has ended."""
         await self._catalog.requests.wait_for_run(name, run_id)
+        tries = ChainTryReader(self._context)
         start = await self._read_step_run(name, run_id)
+        if not (start.executions or start.is_trigger) and (job := self._mirror.definitions.get(name)) and job.chain:
+            start = await self._read_step_run(job.chain, run_id)  # The request has become a run of the chain.
         if not (start.executions or start.is_trigger):
             return None
         ancestry: dict[str, StepRun] = {}
@@ -66,14 +70,26 @@ class RelatedRunReader(ContextUser):
         chain.is_truncated = len(names) > MAX_STEPS
         waiting = {name: state_of(self._mirror, name).met for name in names[:MAX_STEPS]}
         in_store = self._copy_from_mirror(waiting.keys())
+        heads = (run for runs in in_store.values() for run in runs if run.record)
+        open_runs = {run.key: tries.find_open_runs(run.executions[0]) for run in heads}
         await self._history.catch_up()
-        for step in waiting:
+        for step in (name for name in waiting if name not in chain.steps):
             job = self._mirror.definitions.get(step) or finished.get(step) or Job(name=step)
             runs = {run.run_id: run for run in (ancestry.get(step), start) if run is not None and run.job == step}
             runs |= await self._search(chain, job, since, MAX_SEARCHED_EXECUTIONS // len(waiting))
             runs |= {run.run_id: _with_earlier_attempts(run, runs.get(run.run_id)) for run in in_store[step]}
             if step not in finished or any(map(chain.includes, runs.values())):
                 chain.add_step(job, runs.values(), waiting[step])
+            if (head := chain.steps.get(step)) is not None and head.record:
+                begun = [run for run in (*head.runs, *head.earlier_runs) if run.record]
+                current, *earlier = [await tries.read(run.executions[0], open_runs.get(run.key)) for run in begun]
+                for each in list_recorded_steps(current, earlier, self._mirror.definitions):
+                    chain.add_recorded(each)
+        # A step that a run doesn't have is no part of it, and neither are the steps of a chain that has not begun.
+        for step in [*chain.steps.values()]:
+            job = self._mirror.definitions.get(step.job)
+            if job is not None and job.chain in chain.steps and not step.chain:
+                del chain.steps[step.job]
         return chain
 
     async def _read_step_run(self, name: str, run_id: int) -> StepRun:
@@ -85,6 +101,11 @@ class RelatedRunReader(ContextUser):
     async def _climb(self, run: StepRun, ancestry: dict[str, StepRun]) -> None:
         """Add a run and its ancestors to `ancestry`. A join may have paired runs of different nights: then the parent
         that ended last decides."""
+        if (shared := run.origin.chain and run.origin.chain.shared) and shared.run_id:
+            if shared.chain in ancestry:
+                return
+            if (head := await self._read_step_run(shared.chain, shared.run_id)).executions:  # It may have been deleted.
+                run = head
         if run.origin.rerun_of and not run.origin.parents:
             run = await self._read_step_run(run.job, run.origin.rerun_of)
         ancestry[run.job] = run
@@ -108,7 +129,10 @@ class RelatedRunReader(ContextUser):
         def visit(name: str) -> None:
             if name not in seen:
                 seen.add(name)
-                for child in sorted(former_children[name].union(self._mirror.dependents.get(name, ())), reverse=True):
+                steps = self._mirror.chains.get(name, ())
+                for child in sorted(
+                    former_children[name].union(self._mirror.dependents.get(name, ()), steps), reverse=True
+                ):
                     visit(child)
                 children_first.append(name)
 

@@ -16,6 +16,7 @@ from dkronpy.api.base.responses import CountedList, HttpError, JsonResponse, no_
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import ExecutionSchema, Int64, RawObject, RunId, Timestamp, time_or_null
 from dkronpy.api.jobs.node_filters import NodeFilterSchema, describe_node_filter
+from dkronpy.api.runs.chain_tries import ChainTryReader
 from dkronpy.api.runs.executions import (
     MAX_RUN_ID,
     DeferredLimit,
@@ -100,9 +101,13 @@ class RunRoutes(ContextResource, tag="executions"):
 
     async def _find(self, name: str, run_id: int) -> Sequence[Execution] | None:
         """Return the run's executions, which are empty while its trigger waits. Return None if there is no such run."""
-        if (name, run_id) in self._mirror.triggers:
+        tries = ChainTryReader(self._context)
+        if tries.has_trigger(name, run_id):
             return ()
-        return await self._executions.of_run(name, run_id) or None
+        head = await tries.find_before_step(name, run_id)  # It is read first, because it starts the step's run.
+        if executions := await self._executions.of_run(name, run_id):
+            return executions
+        return None if head is None else () if head.state is ExecutionState.RUNNING else [head]
 
 
 def _progress_of(run: Run | None, executions: Sequence[ExecutionSchema]) -> RunProgress:

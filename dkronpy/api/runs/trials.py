@@ -19,14 +19,17 @@ from dkronpy.api.jobs.doors import admit_allowed, door_of
 from dkronpy.api.jobs.node_filters import read_node_filter
 from dkronpy.api.jobs.placement import Placements, candidates_of, refusal_warnings
 from dkronpy.api.runs.trial_inputs import TrialInputs, find_missing_inputs
+from dkronpy.client.short_form import MAX_STEPS
 from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.model.chain_version import as_first_step
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import IdempotentRequest
 from dkronpy.core.model.runs.execution import NodeFilter
 from dkronpy.core.model.trigger_requests import parse_trigger, to_trigger
 from dkronpy.core.planner.missing_nodes import executor_obstacle
-from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS
+from dkronpy.storage.catalog.ancestors import MAX_ANCESTORS
 from dkronpy.storage.catalog.writing import check_startable
+from dkronpy.util.plain_text import join_names
 
 _VALUES: Final = {"type": "object", "nullable": True, "description": "Values of the job's parameters."}
 _INPUTS_OF: Final = {
@@ -37,10 +40,11 @@ _NODES: Final = {
     "oneOf": [{"type": "string", "enum": ["all"]}, {"type": "array", "minItems": 1, "items": {"type": "string"}}],
     "description": "`all` that the job's tags pick, or the names of some, even drained ones. Default: one of them.",
 }
+_MAX_OTHERS: Final = MAX_ANCESTORS + MAX_STEPS
 _WITH_JOBS: Final = {
     **array_of(schema_ref("JobDefinition")),
-    "maxItems": MAX_ANCESTORS,
-    "description": "Its unsaved parents, and theirs. They don't run, but a job without tags gets theirs.",
+    "maxItems": _MAX_OTHERS,
+    "description": "Its unsaved chain, its parents, and theirs. They don't run, but a job without tags gets theirs.",
 }
 _OWN_FIELDS: Final = {"with_jobs": _WITH_JOBS, "values": _VALUES, "inputs_of": _INPUTS_OF, "nodes": _NODES}
 _BODY: Final = {"allOf": [schema_ref("JobDefinition"), object_of(**_OWN_FIELDS)]}
@@ -75,10 +79,15 @@ class TrialRoutes(ContextResource, tag="jobs"):
         nodes = data.get("nodes")
         if nodes and not (data.get("depends_on") or data.get("parent_job")):
             document.setdefault("every_node", True)
-        if not isinstance(others := data.get("with_jobs") or [], list) or len(others) > MAX_ANCESTORS:
-            raise invalid("with_jobs", f"must be a list of at most {MAX_ANCESTORS} jobs")
+        if not isinstance(others := data.get("with_jobs") or [], list) or len(others) > _MAX_OTHERS:
+            raise invalid("with_jobs", f"must be a list of at most {_MAX_OTHERS} jobs")
+        door.is_trial = True
         plan = admit_allowed(document, door, others)
         job = plan.job
+        if job.steps:
+            raise invalid("steps", f"a trial runs one step: try one of {join_names(job.steps)}")
+        if job.first_step and plan.head is not None:
+            job = as_first_step(job, plan.head)
         spec = parse_trigger(
             {"type": "trial", "parameters": data.get("values"), "nodes": None if nodes == "all" else nodes}
         )

@@ -275,6 +275,8 @@ class Leader:
         for report in batch.late_reports:
             self._history.add_late_report(report)
         self._delete_ephemeral_jobs(batch.finished_ephemeral_jobs)
+        for job in batch.retired:
+            self._deletions.delete_retired(job)
         for name, until in batch.purge:
             self._deletions.purge_job(name, until)
         for task in self._tasks:
@@ -294,7 +296,8 @@ class Leader:
             task.on_execution_start(message)
 
     def _on_ended(self, key: ExecutionKey) -> None:
-        if key.job in self._scheduler.dependents:
+        run = self._scheduler.runs.of_execution(key)
+        if key.job in self._scheduler.dependents or (run is not None and run.is_in_open_chain):
             self._parent_ended.set()
 
     async def _before_output(self, chunks: Sequence[OutputChunk]) -> None:

@@ -22,6 +22,7 @@ from dkronpy.core.planner.batch import Inbox
 from dkronpy.core.values.units import HOUR, UNLIMITED_AGE_OR_SIZE, DurationNs, TimeNs
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
+from dkronpy.storage.catalog.writing import JobError
 from dkronpy.storage.history.contract import AuditLog, AuditQuery, History, HistoryError, OutputLimit, RetentionPolicy
 from dkronpy.storage.store.contract import Delete, Guard, Store, StoreConflictError, StoreError
 from dkronpy.util.logs import FirstFailureLogger
@@ -286,6 +287,20 @@ class DeletionQueue:
     def delete_job(self, job: Job) -> None:
         """Delete an ephemeral job that has succeeded."""
         self._add_to_batch(self._ephemeral_jobs, job.name, job.since, self._delete_jobs)
+
+    def delete_retired(self, job: Job) -> None:
+        """Delete a retired step or chain, unless it has been written again since."""
+
+        async def delete() -> None:
+            stored = self._resources.mirror.jobs.get(job.name)
+            if stored is None or stored.value.since != job.since:
+                return
+            try:
+                await self._resources.catalog.chains.delete(job.name, by=job.retired_by, expect=stored.revision)
+            except JobError as error:
+                log.warning("can't delete a job that an apply has removed: %s", error, extra={"job": job.name})
+
+        self.add(lambda: _retry(delete, StoreError))
 
     def _add_to_batch(self, waiting: dict[str, TimeNs], name: str, time: TimeNs, work: _BatchWork) -> None:
         if not waiting:

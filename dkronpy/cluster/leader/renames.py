@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from dkronpy.cluster.election.claims import LeadershipLostError
 from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.planner.batch import Batch
@@ -85,10 +86,16 @@ class Renamer:
             return ""
         return min(self._mirror.renames_in(RenameStage.REQUESTED), default="")
 
+    def _find_relatives(self, name: str) -> list[str]:
+        """Return the other jobs whose definitions or runs may name this one: its dependents, and its chain."""
+        job = self._mirror.definitions.get(name) or Job(name)
+        chain = (job.chain, *self._mirror.chains.steps_of(job)) if job.chain_name else ()
+        return sorted({*self._mirror.dependents.get(name, ()), *chain} - {name, ""})
+
     async def _advance(self) -> None:
         for id, rename in self._mirror.renames_in(RenameStage.RECORDS).items():
             await self._commit([commit async for commit in self._record_changes(rename)])
-            await self._rename_edits(id, [rename.old, *self._mirror.dependents.get(rename.new, ())], only_current=True)
+            await self._rename_edits(id, [rename.old, *self._find_relatives(rename.new)], only_current=True)
             await self._commit([self._update(id, replace(rename, stage=RenameStage.HISTORY))])
         if id := self._find_request():
             await self._begin(id, self._mirror.renames[id].value)
@@ -183,9 +190,10 @@ class Renamer:
         rename = self._mirror.renames[id].value
         if rename.stage is RenameStage.ENDED:  # An attempt with an unknown outcome has succeeded.
             return
-        await self._rename_edits(id, [*self._mirror.dependents.get(rename.new, ())])
+        await self._rename_edits(id, self._find_relatives(rename.new))
         # Reruns and the views of chains follow the parents that past runs name.
-        for name in find_steps(rename.new, self._mirror.dependents):
+        later = (find_steps(name, self._mirror.dependents) for name in (rename.new, *self._find_relatives(rename.new)))
+        for name in set[str]().union(*later):
             cursor: str | None = ""
             while cursor is not None:
                 page = await self._history.query(ExecutionQuery(job=name), cursor=cursor or None)

@@ -196,6 +196,7 @@ def take_snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: TimeNs)
         dependents={run: record.value.children for run, record in mirror.run_records.items() if record.value.children},
         imported={name: runs.value for name, runs in mirror.imported.items()},
         reports={run: report.value for run, report in mirror.host_reports.items()},
+        former_steps={key: record.value for key, record in mirror.table(mirror.keys.former_step).items()},
         node_limits=mirror.node_limits,
         run_parts=[*mirror.table(mirror.keys.run_part)],
         roster={name: record.value for name, record in mirror.table(mirror.keys.roster).items()},
@@ -226,5 +227,5 @@ def _unscheduled_edit(edit: Edit) -> Edit:
 
 
 def _unscheduled(job: Job) -> Job:
-    """Return the job disabled. A job with parents stays enabled, so that a chain that has begun here can finish."""
-    return job if job.parents else msgspec.structs.replace(job, disabled=True)
+    """Return the job disabled. A step or a job with parents stays enabled, so that what has begun here can finish."""
+    return job if job.parents or job.chain else msgspec.structs.replace(job, disabled=True)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from dkronpy.cluster.election.clocks import ClockJumpDetector, wall_clock_offset
 from dkronpy.cluster.leader.clock_correction import ClockCorrection
 from dkronpy.cluster.leader.connections import keep_local_session, keep_session
+from dkronpy.cluster.leader.former_chains import convert_former_chains
 from dkronpy.cluster.leader.former_windows import reset_former_windows
 from dkronpy.cluster.leader.leader import Leader, wait_for_mirror
 from dkronpy.cluster.leader.renames import Renamer
@@ -129,6 +130,9 @@ async def take_over(resources: LeaderResources, epoch: Versioned[Epoch], correct
     await correction.run()
     await resources.suspension.apply_transition(resources, epoch)
     await reset_former_windows(resources)
+    await convert_former_chains(resources, epoch)
     scheduler = await load_scheduler_state(resources, epoch.value.epoch)
-    scheduler.cursor = replace(scheduler.cursor, windows_reset=True)  # The first batch stores it.
+    scheduler.cursor = replace(
+        scheduler.cursor, windows_reset=True, chains_converted=True
+    )  # The first batch stores it.
     return Leader(resources, epoch, scheduler, jumps)

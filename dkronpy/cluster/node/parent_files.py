@@ -12,8 +12,8 @@ from pathlib import Path
 from dkronpy.cluster.node.archive_requests import ArchiveRequests, RequestBuilder
 from dkronpy.core.model.nodes.messages import ArchiveRequest, Dispatch
 from dkronpy.core.model.runs import files
-from dkronpy.core.model.runs.execution import Archive
 from dkronpy.core.model.runs.files import FileEntry, FilesConflictError, FilesError
+from dkronpy.core.model.runs.node_results import Archive
 
 STALLED_SECONDS = 600.0
 """A download fails if nothing arrives for this long. One that is merely slow goes on."""

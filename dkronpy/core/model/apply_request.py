@@ -32,6 +32,7 @@ class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
     prune: bool = False
     delete: bool = False
     force: bool = False
+    end_runs: bool = False
 
     def check(self) -> None:
         if self.prune and not self.applied_set:

@@ -1,6 +1,6 @@
 """Dependencies between jobs. A dependent job has no schedule: the runs of other jobs, its parents, start it."""
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum
@@ -10,11 +10,13 @@ from typing import Annotated, Any, Final
 from pydantic import Field, GetJsonSchemaHandler
 from pydantic_core import CoreSchema
 
+from dkronpy.client.short_form import MAX_STEPS
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import CHOICE, MAX_TEXT_CHARS, Duration, List
 from dkronpy.core.values.units import DAY, SECOND
 
 MAX_PARENTS: Final = 20
+"""The limit for a job outside a chain. A step may follow all others."""
 
 
 class ParentOutcome(StrEnum):
@@ -77,7 +79,7 @@ class Parent(Document, frozen=True, gc=False, omit_defaults=True):
 class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     """The parents of a job, and how their runs start it."""
 
-    parents: Annotated[List[Parent], Field(max_length=MAX_PARENTS, json_schema_extra={"minItems": 1})]
+    parents: Annotated[List[Parent], Field(max_length=MAX_STEPS, json_schema_extra={"minItems": 1})]
     """The parent jobs, as names or objects. You can also write this list directly as `depends_on`."""
     require: Annotated[RequiredParents, CHOICE] = RequiredParents.ALL
     """Whether the job waits for `all` parents, or runs after `any` of them."""
@@ -93,7 +95,7 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
     def check(self) -> None:
         if not self.parents:
             raise ValueError("has no parents: write parents: [extract, {job: check, on: completion}]")
-        if duplicates := {name for name in self.names if self.names.count(name) > 1}:
+        if duplicates := {name for name, count in Counter(self.names).items() if count > 1}:
             raise ValueError(f"names {', '.join(sorted(duplicates))} twice")
         if self.window < SECOND:
             raise ValueError("window must be at least 1s")

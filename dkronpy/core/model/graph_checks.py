@@ -4,7 +4,11 @@ from collections.abc import Callable, Collection, Container, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
+from dkronpy.client.short_form import MAX_STEPS
 from dkronpy.core.model.chain_index import ChainIndex
+from dkronpy.core.model.chain_version import as_first_step
 from dkronpy.core.model.dependency import RequiredParents
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_variables import find_unknown_variables
@@ -38,6 +42,11 @@ class JobGraph:
     def get(self, name: str) -> Job | None:
         return self.written[name] if name in self.written else self.stored.get(name)
 
+    def with_parents(self, job: Job) -> Job:
+        """Return a first step with the parents of its chain, and any other job as it is."""
+        head = self.get(job.chain) if job.first_step else None
+        return job if head is None else as_first_step(job, head)
+
     def earlier_steps(self, job: Job) -> list[Job]:
         """Return the steps of the job's chain from which it descends."""
         found = {job.name: job}
@@ -51,7 +60,9 @@ class JobGraph:
 
     def concerned_by(self, job: Job) -> set[str]:
         """Return the stored jobs that can get values from this one."""
-        return {*self.dependents.get(job.name, ()), *self.chains.steps_of(job)} - {job.name}
+        dependents = self.dependents.get(job.name, ())
+        firsts = (step for name in dependents for step in self.stored[name].steps[:1] if step in self.stored)
+        return {*dependents, *firsts, *self.chains.steps_of(job)} - {job.name}
 
 
 def find_graph_errors(
@@ -67,22 +78,12 @@ def find_graph_errors(
         old = before.get(name)
         if job is not None and job != old:
             culprits |= dict.fromkeys(before.concerned_by(old) if old else (), name)
-        if job is None or not (job.parents or job.chain):
+        if job is None or not (job.parents or job.chain_name or (old and old.steps)):
             continue
-        if job.chain:
-            others = (step for each, step in before.chains.steps_of(job).items() if each not in written)
-            chain = [*steps[job.chain].values(), *others]
-            problems = [*_find_shape_errors(after, job, chain)]
-            if job.is_later_step and (old is None or old.executor_config != job.executor_config):
-                shared = {each for step in chain if step.first_step for entry in step.schedules for each in entry.env}
-                problems += find_unknown_variables(job, before.variables, shared)
-            declared = {each.name for step in chain if step.first_step for each in step.parameters}
-            problems += [
-                (f"parameters.{index}.default", "is missing: write one, or declare the parameter for the whole chain")
-                for index, each in enumerate(job.parameters)
-                if each.default is None and each.name not in declared
-            ]
-            yield from (GraphError(name, *problem) for problem in problems)
+        chain = {each: step for each, step in before.chains.get(job.chain or name, {}).items() if each not in written}
+        chain = {each: step for each, step in (chain | steps.get(job.chain or name, {})).items() if not step.retired_by}
+        problems = _find_step_errors(after, job, old, chain) if job.chain else _find_head_errors(job, old, chain)
+        yield from (GraphError(name, *problem) for problem in problems)
         tolerated = _find_lacking(before, old) if old else set[str]()
         needed = find_parent_variables(job.executor_config).needed
         for variable in sorted(needed.intersection(_find_lacking(after, job)) - tolerated):
@@ -101,28 +102,49 @@ def find_lost_variables(before: JobGraph, after: JobGraph, old: Job, new: Job) -
     return sorted(_find_lacking(after, new) - _find_lacking(before, old))
 
 
-def _find_shape_errors(graph: JobGraph, job: Job, steps: Collection[Job]) -> Iterator[tuple[str, str]]:
-    def is_outside(name: str) -> bool:
-        return all(step.name != name for step in steps)
+def _find_head_errors(head: Job, old: Job | None, steps: Mapping[str, Job]) -> Iterator[tuple[str, str]]:
+    if head.steps == (old.steps if old else ()) and (not head.steps or steps.keys() >= {*head.steps}):
+        return
+    fix = "write the steps themselves in a file, and apply that"
+    if missing := [name for name in head.steps if name not in steps]:
+        yield "steps", f"{missing[0]} is no step of {head.name}: {fix}"
+    elif others := sorted(steps.keys() - {*head.steps}):
+        yield "steps", f"lacks {others[0]}: delete that step, or {fix}"
+    elif head.steps and (not steps[head.steps[0]].first_step or len(head.steps) > len(steps)):
+        yield "steps", f"must name each step once, and begin with the first: {fix}"
 
-    parents = "parent_job" if job.parent_job else "depends_on"
-    firsts = [step.name for step in steps if step.first_step and step.name != job.name]
+
+def _find_step_errors(
+    graph: JobGraph, job: Job, old: Job | None, steps: Mapping[str, Job]
+) -> Iterator[tuple[str, str]]:
+    head = graph.get(job.chain)
+    if head is None or not head.steps:
+        yield "chain", f"there is no chain {job.chain}: write its steps in a file, and apply that"
+        return
+    has_outside_parent = not steps.keys() >= {*job.parents}
     if job.first_step:
-        if firsts:
-            yield "first_step", f'the chain {job.chain} begins with {firsts[0]}: to leave it, write chain: ""'
-        if not all(map(is_outside, job.parents)):
-            yield parents, "the first step can't follow another step of its chain: change the order of the steps"
-    elif not firsts:
-        yield "chain", f"there is no chain {job.chain} with a first step: write its steps in a file, and apply that"
-    elif not job.parents:
-        yield "depends_on", f'is missing: name an earlier step, or write chain: "" to take the job out of {job.chain}'
-    elif job.depends_on and job.depends_on.require is RequiredParents.ANY and any(map(is_outside, job.parents)):
+        if first := next((name for name, step in steps.items() if step.first_step and name != job.name), ""):
+            yield "first_step", f'the chain {job.chain} begins with {first}: to leave it, write chain: ""'
+        if job.same_node and len(head.parents) != 1:
+            yield "same_node", f"needs exactly one parent: name it in the depends_on of {head.name}, or choose by tags"
+    elif steps.keys().isdisjoint(job.parents):
+        fix = f'name an earlier step, or write chain: "" to take the job out of {job.chain}'
+        yield "depends_on", f"has no step of the chain: {fix}" if job.parents else f"is missing: {fix}"
+    elif job.depends_on and job.depends_on.require is RequiredParents.ANY and has_outside_parent:
         yield "depends_on.require", "can't be any for a step with a parent outside its chain: make it a job of its own"
-    elif job.is_handler:
-        later = (step for step in (job, *graph.earlier_steps(job)) if step.is_later_step)
-        if waiting := next((step for step in later if any(map(is_outside, step.parents))), None):
-            problem = f"{waiting.name} waits for a job outside the chain, and may never end"
-            yield "on", f"can't be {job.on}, because {problem}: name that job in the chain's own depends_on"
+    if len(steps) > MAX_STEPS and (old is None or old.chain != job.chain):
+        yield "chain", f"{job.chain} can't have more than {MAX_STEPS} steps: make the job depend on it instead"
+    if not steps.keys().isdisjoint(head.parents) and job.first_step:
+        yield "depends_on", "the first step can't follow another step of its chain: change the order of the steps"
+    if job.undoes and (unknown := sorted({*job.undoes} - {step.name for step in graph.earlier_steps(job)})):
+        yield "undoes", f"{unknown[0]} is no step before this one: name one that it follows"
+    if old is None or old.executor_config != job.executor_config:
+        as_run = replace(graph.with_parents(job), first_step=False, chain="") if job.first_step else job
+        yield from find_unknown_variables(as_run, graph.variables, {key for each in head.schedules for key in each.env})
+    declared = {each.name for each in head.parameters}
+    for index, each in enumerate(job.parameters):
+        if each.default is None and each.name not in declared:
+            yield f"parameters.{index}.default", "is missing: write one, or declare the parameter for the whole chain"
 
 
 # ---- Values that never arrive.
@@ -130,6 +152,7 @@ def _find_shape_errors(graph: JobGraph, job: Job, steps: Collection[Job]) -> Ite
 
 def _find_lacking(graph: JobGraph, job: Job) -> set[str]:
     """Return the variables about parents that the job names, and that no run of them can give it."""
+    job = graph.with_parents(job)
     mentioned = find_parent_variables(job.executor_config).mentioned if job.parents else ()
     parents = [*filter(None, map(graph.get, job.parents if mentioned else ()))]
     if len(parents) < len(job.parents):  # Without a server, a parent may be unknown.
@@ -160,7 +183,7 @@ def _describe_lacking(graph: JobGraph, job: Job, variable: str) -> str:
     if "_PARAM_" in variable:
         why = "no parent of that name declares such a parameter"
     else:
-        parent = graph.get(job.parents[0]) or job
+        parent = graph.get(graph.with_parents(job).parents[0]) or job
         example = variable_name(min(names_of_parent(parent.name, _common_chain(job, parent)), key=len), "DATA_ROWS")
         why = f"it names no parent or earlier step that can return data, as ${example} would"
     is_placeholder = any(variable in find_variable_names(text) for text in job.executor_config.values())

@@ -11,13 +11,15 @@ import msgspec
 from msgspec.structs import replace
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
+from dkronpy.client.short_form import MAX_STEPS
 from dkronpy.core.model.calendar import Blackouts
-from dkronpy.core.model.dependency import Dependency, Parent, RequiredParents, StepCondition
+from dkronpy.core.model.dependency import MAX_PARENTS, Dependency, Parent, RequiredParents, StepCondition
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.outage import NotifySettings
 from dkronpy.core.model.parameter import Parameter, find_parameter_problems
 from dkronpy.core.model.retention import JobRetention
 from dkronpy.core.model.rollout import Rollout
+from dkronpy.core.model.runs.chain_record import ChainStep
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR, needs_this_release
 from dkronpy.core.options.hidden_options import hidden_executor_options, mask_hidden_options
 from dkronpy.core.options.option_texts import options_as_text
@@ -60,6 +62,10 @@ _FIELDS_WITHOUT_EFFECT: Final = (
     "retention", "intended", "applied_set", "empty_concurrency",
 )  # fmt: skip
 """The fields that don't change what a run does."""
+_STEP_FIELDS: Final = (
+    "executor", "executor_config", "tags", "same_node", "rollout", "retries", "processors", "nothing_to_do", "chain",
+    "concurrency_groups",
+)  # fmt: skip
 FENCE_TAG: Final = "dkron_needs_release_0_7"
 """A tag that no node has. The store has it in jobs that the last release would start without heeding a newer field.
 Each release needs a name of its own for it, because the last one removes the tag that it knows."""
@@ -294,9 +300,14 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     would run ends such runs. If you omit this field, the stored value is kept: `null` removes it."""
     chain: Annotated[str, AfterValidator(_check_chain_name)] = ""
     """The chain of which the job is a step. `steps` in a file sets it. If you omit this field, the job keeps it, and
-    also `first_step` and `on`."""
+    also `first_step`, `on` and `undoes`."""
+    steps: Annotated[List[Name], Field(max_length=MAX_STEPS)] = ()
+    """Makes the job a chain of these jobs. In a file, write the steps themselves. If you omit this field, a chain keeps
+    its steps."""
     first_step: bool = False
-    """Whether the job begins its chain. Its `concurrency` and `approval` then hold for the whole chain."""
+    """Whether the job begins its chain, and gets the data and files of the chain's parents."""
+    undoes: Annotated[List[Name], Field(max_length=MAX_STEPS), BeforeValidator(_as_list)] = ()
+    """The earlier step, or several, whose work this one takes back. Once it has run, a rerun repeats them."""
     on: Annotated[StepCondition, CHOICE] = StepCondition.SUCCESS
     """When a step runs: after its parents' `success`, after the `failure` of any earlier step, or `always`."""
     nothing_to_do: Annotated[
@@ -370,6 +381,11 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     can't read it from the store."""
     private_parents: Annotated[tuple[str, ...], READ_ONLY] = ()
     """The parents and steps whose output the author of this revision may not read. The job gets nothing of theirs."""
+    version: Annotated[tuple[ChainStep, ...], READ_ONLY] = ()
+    """The `steps` as new runs get them. `chain_version.py` explains it."""
+    stamped: Annotated[TimeNs, READ_ONLY] = 0
+    retired_by: Annotated[str, READ_ONLY] = ""
+    """Who has removed this step or chain. The leader deletes it when no run needs it."""
     handover: Annotated[CutoverMarker | None, READ_ONLY] = None
     stored_disabled: Annotated[bool, READ_ONLY] = False
     """Only in records up to 0.4.0, which store shadows and jobs that await a cutover as if they were disabled."""
@@ -392,12 +408,22 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_fenced(self) -> bool:
         """Whether the job has a field that the last release must not ignore, and so is stored with `FENCE_TAG`."""
-        return needs_this_release(self.executor, self.executor_config)
+        return bool(self.steps) or needs_this_release(self.executor, self.executor_config)
 
     @property
     def revision(self) -> TimeNs:
         """Identifies what the job does, for approvals."""
         return self.same_work_since or self.since
+
+    @property
+    def stamp(self) -> TimeNs:
+        """Identifies what a step does in a run of its chain."""
+        return self.stamped or self.created
+
+    @property
+    def chain_name(self) -> str:
+        """The chain that the job is, or of which it is a step; empty for other jobs."""
+        return self.name if self.steps else self.chain
 
     @property
     def is_later_step(self) -> bool:
@@ -419,7 +445,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def runs_on_every_node(self) -> bool:
         """`every_node` is None in jobs from Dkron's route and from earlier releases, for which no tags mean all."""
-        return not (self.tags or self.is_external) and self.every_node is not False
+        return not (self.tags or self.is_external or self.steps) and self.every_node is not False
 
     @property
     def runs_only_on_request(self) -> bool:
@@ -496,7 +522,9 @@ def parse_job(data: object, extra_checks: Callable[[Job], Iterable[tuple[str, st
     errors += [(field, message) for field, message in problems if field.partition(".")[0] not in invalid_fields]
     if errors:
         raise SpecError(errors)
-    if job.tags and job.every_node is not None:
+    if job.first_step and job.schedule:
+        job = replace(job, schedule="") if job.runs_only_on_request else job
+    if (job.tags or job.steps) and job.every_node is not None:
         job = replace(job, every_node=None)
     if isinstance(data, dict) and data.get("concurrency") == "":
         return replace(job, empty_concurrency=True)
@@ -505,10 +533,10 @@ def parse_job(data: object, extra_checks: Callable[[Job], Iterable[tuple[str, st
 
 def keep_revision(job: Job, old: Job | None) -> Job:
     """Return an edited job with the `revision` of the `old` one, if the edit leaves its approvals valid."""
-    if old is None or not (job.approval or job.chain):
+    if old is None or not (job.approval or job.chain or old.approval):
         return replace(job, same_work_since=0) if job.same_work_since else job
     unchanged = {field: getattr(old, field) for field in _FIELDS_WITHOUT_EFFECT}
-    is_same = replace(job, **unchanged, chain=job.chain and old.chain) == old
+    is_same = replace(job, **unchanged, chain=job.chain and old.chain, stamped=old.stamped) == old
     return replace(job, same_work_since=old.revision if is_same else 0)
 
 
@@ -524,11 +552,18 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
         for field in (parents, "retries", "concurrency_groups", "approval", "nothing_to_do", "rollout"):
             if getattr(job, field):
                 yield field, "can't be used with the executor external: dkronpy doesn't start the job"
-    elif not (schedule_optional or job.schedule or job.schedules or job.parents):
+    elif not (schedule_optional or job.schedule or job.schedules or job.parents or job.chain):
         yield "schedule", "is missing: write one such as @every 10s or 0 30 2 * * *, or name a parent_job"
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
-    if job.same_node and len(job.parents) != 1 and not job.is_handler:
+    if len(job.parents) > MAX_PARENTS and not job.chain:
+        yield "depends_on.parents", f"can have at most {MAX_PARENTS} items, except in a step of a chain"
+    for field in _STEP_FIELDS if job.steps else ():
+        if getattr(job, field):
+            yield field, "is for the steps of a chain, which runs nothing itself: change those, or apply its file"
+    if job.undoes and not job.is_later_step:
+        yield "undoes", "is for a step after others: make it one of steps, or remove the field"
+    if job.same_node and len(job.parents) != 1 and not (job.is_handler or job.first_step):
         yield "same_node", "needs exactly one parent: name it in depends_on, or choose the node with tags"
     if job.is_handler and not (job.is_later_step and job.parents):
         yield "on", f"{job.on} is for a step after others: make it one of steps, or write it in depends_on"
@@ -538,8 +573,8 @@ def _find_conflicts(job: Job, *, schedule_optional: bool) -> Iterator[tuple[str,
         yield "executor", "a step can't be external: make it a job of its own, and name it in the chain's depends_on"
     if job.same_node and job.retry.on is RetryTarget.ANY:
         yield "retry.on", "can't be any with same_node: remove one of them"
-    if job.parameters:  # A later step gets its chain's values: see `graph_checks.py`.
-        needs_defaults = not (job.is_later_step or replace(job, schedules=()).runs_only_on_request)
+    if job.parameters:  # A step gets its chain's values: see `graph_checks.py`.
+        needs_defaults = not (job.chain or replace(job, schedules=()).runs_only_on_request)
         envs = [entry.env for entry in job.schedules]
         yield from find_parameter_problems(job.parameters, needs_defaults=needs_defaults, schedule_envs=envs)
 

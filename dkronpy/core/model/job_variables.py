@@ -8,7 +8,12 @@ import msgspec
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
-from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, FAILED_STEP_VARIABLE, HARMLESS_VARIABLES
+from dkronpy.core.model.runs.variables import (
+    AUTOMATIC_VARIABLES,
+    CHAIN_STATUS_VARIABLE,
+    FAILED_STEP_VARIABLE,
+    HARMLESS_VARIABLES,
+)
 from dkronpy.core.options import executors
 from dkronpy.core.options.option_places import find_places
 from dkronpy.core.options.options import FieldProblem, OptionType, option_types
@@ -42,7 +47,8 @@ def is_run_variable(job: Job, name: str) -> bool:
         or any(parameter.name == name for parameter in job.parameters)
         or any(name in entry.env for entry in job.schedules)
         or (job.is_later_step and name == FAILED_STEP_VARIABLE)
-        or (bool(job.parents) and name.startswith("PARENT_") and name != PARENT_FILES_VARIABLE)
+        or (job.is_handler and name == CHAIN_STATUS_VARIABLE)
+        or (bool(job.parents or job.first_step) and name.startswith("PARENT_") and name != PARENT_FILES_VARIABLE)
     )
 
 
@@ -116,7 +122,7 @@ def find_variable_errors(job: Job, cluster: Container[str]) -> Iterator[FieldPro
         field, shown = f"executor_config.{option}", placeholder("var", name[:80])
         if name in secret_defaults:
             yield field, f"{shown} would be the name of a secret, not its value: write that secret's placeholder here"
-    if not job.is_later_step:  # It also gets the variables of its first step's schedules: see `graph_checks.py`.
+    if not job.chain:  # A step also gets the variables of its chain's schedules: see `graph_checks.py`.
         yield from find_unknown_variables(job, cluster)
     if "{{" in "".join(job.executor_config.values()):
         yield from _find_refused_values(job)

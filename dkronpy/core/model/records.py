@@ -10,15 +10,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.runs.execution import (
-    ChainContext,
-    Execution,
-    NodeFilter,
-    NodeResult,
-    ParentRun,
-    Trigger,
-    TriggerOrigin,
-)
+from dkronpy.core.model.runs.execution import ChainContext, Execution, NodeFilter, ParentRun, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.node_results import NodeResult
 from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Env, Text
 from dkronpy.core.values.units import TimeNs, TimeRange
@@ -59,6 +52,8 @@ class Cursor(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     start."""
     windows_reset: bool = False
     """Whether a leader has run `cluster/leader/former_windows.py`."""
+    chains_converted: bool = False
+    """Whether no leader of 0.6.0, which drops this field, has followed `cluster/leader/former_chains.py`."""
 
     def decided_until(self, job: str) -> TimeNs:
         """Return the time up to which the cursor covers the fires of this job."""

@@ -183,6 +183,8 @@ class Batch:
     """Fires and triggers that this batch decides, as one execution of each run, for the metrics."""
     finished_ephemeral_jobs: list[str] = field(default_factory=list)
     """Ephemeral jobs that have succeeded and are to be deleted."""
+    retired: list[Job] = field(default_factory=list)
+    """Retired steps and chains that no run needs any more, and that are to be deleted."""
     purge: list[tuple[str, TimeNs]] = field(default_factory=list)
     """Deleted jobs whose history, edits and links are to be deleted up to a time."""
     former_states: dict[str, JobState] = field(default_factory=dict)
@@ -212,7 +214,8 @@ class Batch:
     def is_empty(self) -> bool:
         """Whether there is nothing to commit and nothing to do."""
         has_messages = self.dispatches or self.kills or self.results or self.repeated_results or self.late_reports
-        return not (self.changes or self.cursor or has_messages or self.finished_ephemeral_jobs or self.purge)
+        has_deletions = self.finished_ephemeral_jobs or self.retired or self.purge
+        return not (self.changes or self.cursor or has_messages or has_deletions)
 
     def has_room(self, changes: int, run: Run | None = None) -> bool:
         """Return whether the batch can take a decision that changes this number of records. The byte limit does not

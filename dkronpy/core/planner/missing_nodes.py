@@ -45,7 +45,9 @@ _MAX_NAMED_DRAINED_NODES: Final = 100
 
 def find_nodes(scheduler: SchedulerState, job: Job, run: Execution | None = None) -> tuple[list[str], WhyNot | None]:
     """Return the nodes for a new run of the job, or why there are none. `run` is used to estimate the record's size.
-    A rerun needs all of its `required_nodes`. Other runs start on those that are there."""
+    A rerun needs all of its `required_nodes`. Other runs start on those that are there. A chain needs none."""
+    if job.steps:
+        return [], None
     try:
         matches = scheduler.nodes.candidates.for_job(job, run.only if run else None)
     except ValueError as error:
@@ -87,7 +89,7 @@ def required_nodes(scheduler: SchedulerState, job: Job, run: Execution) -> Seque
     nodes = [node for parent in (run.origin.parents if run.origin else ()) for node in parent.nodes]
     if job.is_handler and run.shared is not None:
         nodes = [*run.shared.nodes]
-    if not nodes and (last := last_finished_execution(scheduler.state(job.parents[0]))):
+    if not nodes and job.parents and (last := last_finished_execution(scheduler.state(job.parents[0]))):
         return [parse_execution_id(last.id)[2]]
     return nodes
 
@@ -112,6 +114,8 @@ def slot_limits(scheduler: SchedulerState, job: Job, run: Execution, nodes: int)
 
 def find_absent_nodes(scheduler: SchedulerState, job: Job, run: Execution, picked: Sequence[str]) -> list[str]:
     """Return the absent nodes that a run needs in addition to those that `find_nodes` has picked."""
+    if job.steps:
+        return []
     if required := required_nodes(scheduler, job, run):
         return sorted(set(required).difference(picked))
     if not (awaited := scheduler.nodes.candidates.for_job(job, run.only).awaited):

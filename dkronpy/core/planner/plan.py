@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from dkronpy.core.planner.admission.load import HEARTBEAT_INTERVAL_NS, STALL_NS
 from dkronpy.core.planner.batch import MAX_BATCH_BYTES, Batch, Cost, max_batch_bytes
 from dkronpy.core.planner.definitions.adoption import adopt_edits
+from dkronpy.core.planner.definitions.former_steps import tidy_chains
 from dkronpy.core.planner.definitions.purging import purge_deleted_jobs, reset_cleared_counters
 from dkronpy.core.planner.inputs import take_inputs
 from dkronpy.core.planner.results import endings
@@ -18,6 +19,7 @@ from dkronpy.core.planner.starting.backfills import check_backfills
 from dkronpy.core.planner.starting.kills import apply_kills
 from dkronpy.core.planner.starting.queued import start_queued
 from dkronpy.core.planner.starting.rollouts import fill_slots
+from dkronpy.core.planner.starting.steps import advance_chains
 from dkronpy.core.planner.starting.trials import plan_trials
 from dkronpy.core.planner.starting.triggers import enqueue_due_triggers
 from dkronpy.core.planner.turns import take_turns
@@ -90,6 +92,8 @@ def _check_waiting_runs(scheduler: SchedulerState, batch: Batch, now: TimeNs) ->
     apply_kills(scheduler, batch, now)
     end_outdated_requests(scheduler, batch, now)
     apply_answers(scheduler, batch, now)
+    advance_chains(scheduler, batch, now)
+    tidy_chains(scheduler, batch)
     fill_slots(scheduler, batch, now)
     resend_dispatches(scheduler, batch, now)
     start_queued(scheduler, batch, now)
@@ -104,6 +108,7 @@ def _start_due_work(scheduler: SchedulerState, batch: Batch, now: TimeNs, max_ch
     enqueue_due_triggers(scheduler, now)
     enqueue_due_retries(scheduler, now)
     take_turns(scheduler, batch)
+    advance_chains(scheduler, batch, now)  # The chains that have just begun need not wait for another commit.
     scheduler.triggers.note_progress(now)
 
 

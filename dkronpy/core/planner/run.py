@@ -2,7 +2,8 @@
 
 A run must fit into one record of the store, so this module also tracks the record's size."""
 
-from collections.abc import Callable, Iterable
+import itertools
+from collections.abc import Callable, Iterable, Sequence
 from itertools import compress, count
 from typing import Final
 
@@ -11,7 +12,8 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.records import RunPart, RunRecord
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionKey, ExecutionState, NodeResult, Reason
+from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionKey, ExecutionState, Reason
+from dkronpy.core.model.runs.node_results import NodeResult
 from dkronpy.core.options.checks import CheckStatus, worst_status
 from dkronpy.core.planner.stored_executions import StoredExecutions
 from dkronpy.core.values.units import TimeNs
@@ -31,8 +33,24 @@ class Run:
     """The executions of one run. `run_id` identifies the run within its job."""
 
     __slots__ = (
-        "_brief", "_detailed", "_shared_size", "archived", "concurrency_group", "dependents", "env", "executions",
-        "external", "first", "job", "on_change", "origin", "reports_sent", "run_id", "stamp", "unwritten",
+        "_brief",
+        "_detailed",
+        "_shared_size",
+        "archived",
+        "concurrency_group",
+        "dependents",
+        "env",
+        "executions",
+        "external",
+        "first",
+        "is_in_open_chain",
+        "job",
+        "on_change",
+        "origin",
+        "reports_sent",
+        "run_id",
+        "stamp",
+        "unwritten",
     )  # fmt: skip
 
     def __init__(self, executions: Iterable[Execution], dependents: tuple[str, ...] = ()) -> None:
@@ -52,6 +70,8 @@ class Run:
         self.concurrency_group = first.concurrency_group
         self.external = first.reason == Reason.NO_REPORT or first.reported != ""
         """Whether another scheduler starts the run. `external_runs.py` then removes it from the store."""
+        self.is_in_open_chain = False
+        """Whether this is the run of a step, which stays in the store until that of its chain has ended."""
         self.archived: set[ExecutionKey] = set()
         """Executions whose result is in the history."""
         self.reports_sent = _NO_KEYS
@@ -146,7 +166,7 @@ class Run:
     @property
     def may_leave_store(self) -> bool:
         """Whether the run isn't needed in the store any more."""
-        return self.is_fully_archived and not self.external
+        return self.is_fully_archived and not (self.external or self.is_in_open_chain)
 
     @property
     def decided_at(self) -> TimeNs:
@@ -242,7 +262,10 @@ class Run:
         return [each for each in ordered if (each.attempt, each.node) not in retried and not each.is_excused]
 
     def node_results(self) -> list[NodeResult]:
-        """Return the result on each node, sorted by node. For a rerun, that includes the nodes that it left out."""
+        """Return the result on each node, sorted by node. For a rerun, that includes the nodes that it left out.
+        A chain has those of its last steps."""
+        if self.first.steps is not None:
+            return [result for result in self.first.steps.results if result.node]
         own = [
             NodeResult(e.node, e.success, e.return_data, e.archive, e.reason == Reason.NOTHING_TO_DO)
             for e in self.last_attempts()
@@ -288,3 +311,8 @@ def max_executions_for(run: Execution, nodes: Iterable[str]) -> int:
     shared = len(_encode((run.env, run.origin)))
     size = StoredExecutions([(largest.key, largest)]).size
     return min(max(_MAX_RECORD_BYTES - shared, 0) // size, MAX_EXECUTIONS_PER_RUN)
+
+
+def group_by_run(executions: Sequence[Execution]) -> list[list[Execution]]:
+    """Divide executions, which are ordered by run, into runs."""
+    return [list(run) for _, run in itertools.groupby(executions, key=lambda execution: execution.run_id)]

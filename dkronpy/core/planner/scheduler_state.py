@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Iterator
 from operator import itemgetter
 
+from dkronpy.core.model.chain_version import as_first_step, as_pinned
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Backfill, ConcurrencyGroup, ImportedRuns, TriggerRecord
@@ -27,6 +28,7 @@ from dkronpy.core.planner.placement.node_limits import NodeLimitsRegistry
 from dkronpy.core.planner.placement.nodes import PlannerNodes
 from dkronpy.core.planner.placement.roster import NodeRoster
 from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.state.chain_table import ChainTable
 from dkronpy.core.planner.state.definitions import JobDefinitions
 from dkronpy.core.planner.state.gate_timers import GateTimers
 from dkronpy.core.planner.state.host_reports import HostReportTable
@@ -93,6 +95,7 @@ class SchedulerState(JobDefinitions):
         self.nodes = PlannerNodes(NodeLimitsRegistry(snapshot.node_limits, now), NodeRoster(snapshot.roster))
         self.queue = RunQueue(snapshot.group_limits, snapshot.per_node_groups)
         self.runs = RunTable(self.queue)
+        self.chain_runs = ChainTable(snapshot.former_steps)
         self.gate_timers = GateTimers()
         self.run_parts = RunParts()
         self.fair_queue = FairQueue()
@@ -132,7 +135,8 @@ class SchedulerState(JobDefinitions):
         for execution in snapshot.executions:
             by_run.setdefault((execution.job, execution.run_id), []).append(execution)
             yield
-        for key, executions in by_run.items():
+        self.chain_runs.to_tidy |= dict.fromkeys(self.chains)
+        for key, executions in sorted(by_run.items(), key=lambda pair: pair[1][0].steps is None):  # Chains go first.
             run = Run(executions, snapshot.dependents.get(key, ()))
             run.reports_sent = snapshot.reports_sent.intersection(run.executions)
             self.add_run(run)
@@ -230,7 +234,8 @@ class SchedulerState(JobDefinitions):
         has_requests = (self.kills.unhandled or self.reports.unhandled) and not self.upcoming_edits
         may_start = (has_requests or any(self.ended_runs.values())) and not self.backlogs
         may_adopt = self.newly_edited or (self.cursor.sweeps and not self.backlogs)
-        has_leftovers = may_adopt or self.nodes.has_unwritten or inbox.answers or self.queue.to_review
+        has_chain_work = self.chain_runs.to_advance or self.chain_runs.to_tidy
+        has_leftovers = may_adopt or self.nodes.has_unwritten or inbox.answers or self.queue.to_review or has_chain_work
         may_dequeue = self.queue.by_job and self.queue.changed and not self.is_paused
         if has_events or may_start or has_leftovers or may_dequeue or any(self.jobs_ready_for_import()):
             return now
@@ -238,7 +243,7 @@ class SchedulerState(JobDefinitions):
             return now
         times = [self.fair_queue.wake_at(now), self.observer.wake_at(now), self.triggers.next_check, self.next_fire_at]
         times += (self.gate_timers.next_time, *map(self.next_edit_time, self.upcoming_edits))
-        timers = (self.runs.retries, self.reports.checks, self.queue.deadlines)
+        timers = (self.runs.retries, self.reports.checks, self.queue.deadlines, self.chain_runs.deadlines)
         times += [entries[0][0] for entries in timers if entries]  # Each has its earliest time first.
         if inbox.started:
             times.append(next(iter(inbox.started.values())).at + inbox.start_report_delay)
@@ -273,15 +278,9 @@ class SchedulerState(JobDefinitions):
     def add_run(self, run: Run) -> None:
         job = self.known_job(run.job)
         self.runs.add_run(run, run.job if job is None else destination_of(job), len(self.dependents.get(run.job, ())))
-        self.check_chain_again(job)
+        self.chain_runs.add_run(run)
         if run.external:
             self.reports.check_later(run.job, run.run_id, run.first.reported, self.now)
-
-    def check_chain_again(self, job: Job | None) -> None:
-        """Check the runs that wait for the job's chain, or for its approval, because the job or its run has changed."""
-        if job is not None and job.chain and (self.queue.by_job or self.queue.unapproved):
-            for name in self.chains.steps_of(job):
-                self.queue.check_again(name)
 
     def add_ended_run(self, run: Run) -> None:
         """Note that the run's dependent jobs have to be triggered."""
@@ -314,7 +313,8 @@ class SchedulerState(JobDefinitions):
 
     def job_of(self, execution: Execution) -> Job | None:
         """Return the job an execution belongs to; None if it was deleted, even if a new job has its name. A new job
-        can have runs before it is adopted, because its past fires are decided first."""
+        can have runs before it is adopted, because its past fires are decided first. A step is as its chain's run has
+        pinned it."""
         if execution.run_id <= (self.purges.until(execution.job) or -1):
             return None
         job = self.known_job(execution.job)
@@ -324,7 +324,23 @@ class SchedulerState(JobDefinitions):
             for edit in reversed(self.backlogs[execution.job].edits):
                 if edit.job is not None and edit.job.created > job.created and edit.since <= execution.run_id:
                     return edit.job
+        if job is not None and execution.origin is not None and (shared := execution.shared) and shared.run_id:
+            return self.find_step(shared.chain, job.name, shared.stamp) or job
         return job
+
+    def find_step(self, chain: str, name: str, stamp: TimeNs) -> Job | None:
+        """Return a step as a run of the chain sees it that has pinned this stamp, unless that definition is gone."""
+        job = self.known_job(name)
+        if job is not None and (job.stamp != stamp or not job.chain):
+            former = self.chain_runs.former_steps.get(chain, {}).get((name, stamp))
+            job = former and as_pinned(job, former)
+        head = self.known_job(chain) if job is not None and job.first_step else None
+        return job if job is None or head is None else as_first_step(job, head)
+
+    def head_of(self, step: Job) -> Job | None:
+        """Return the chain of which a job is a step, if any."""
+        head = self.known_job(step.chain) if step.chain else None
+        return head if head is not None and head.steps else None
 
     def known_job(self, name: str) -> Job | None:
         """Return the job's adopted definition, or else the definition that is about to be adopted."""
@@ -370,6 +386,10 @@ class SchedulerState(JobDefinitions):
     def may_delete_itself(self, name: str) -> bool:
         """Return whether the job is ephemeral, its successful run has left the store, and no run from before a
         follow-up remains, whose retries the deletion would end."""
-        return self.is_finished_ephemeral(name) and not any(
-            run.succeeded or self.state(name).has_earlier_work(run.first.fire) for run in self.runs.of_job(name)
+        return (
+            self.is_finished_ephemeral(name)
+            and not self.jobs[name].steps
+            and not any(
+                run.succeeded or self.state(name).has_earlier_work(run.first.fire) for run in self.runs.of_job(name)
+            )
         )

@@ -1,7 +1,7 @@
-"""Works out how far one run of a chain has come. A chain is a job and the jobs that run after it, which are its steps.
+"""Works out how far the jobs have come that follow each other because of `depends_on`. Here, each of them is a step.
 
-Each run names the parents' runs that started it. The steps of a stored chain all get a record. The state of any other
-step without a run follows from those of its parents."""
+Each run names the parents' runs that started it, and the state of a step without a run follows from those of its
+parents. The steps of a chain come from the record of its run instead: see `recorded_steps.py`."""
 
 from collections.abc import Collection, Iterable, Sequence
 from enum import StrEnum
@@ -11,8 +11,9 @@ import msgspec
 
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome
 from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.chain_record import ChainRecord
 from dkronpy.core.model.runs.execution import Execution, ParentRun, ParentStatus, Reason, TriggerOrigin
-from dkronpy.core.planner.chains.conditions import meets, parent_status
+from dkronpy.core.planner.chains.conditions import SWITCHED_OFF_REASONS, meets, parent_status
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.units import SECOND, TimeNs
 
@@ -51,8 +52,7 @@ class ChainState(StrEnum):
 
 
 _ACTIVE: Final = (StepState.RUNNING, StepState.WAITING)
-_OPEN: Final = (*_ACTIVE, StepState.WAITING_FOR_PARENT)
-_INTENDED_SKIPS: Final = (Reason.DISABLED, Reason.SHADOW, Reason.EXCLUDED)
+OPEN_STATES: Final = (*_ACTIVE, StepState.WAITING_FOR_PARENT)
 
 
 class StepRun(msgspec.Struct, frozen=True):
@@ -90,7 +90,12 @@ class StepRun(msgspec.Struct, frozen=True):
             return StepState.SUCCESS
         if run.first.reason in (Reason.BLOCKED, Reason.NOT_NEEDED):
             return StepState(run.first.reason)
-        return StepState.FAILED if run.may_have_run or run.first.counts_as_missed else StepState.SKIPPED
+        return StepState.FAILED if run.has_failed and run.first.reason != Reason.REJECTED else StepState.SKIPPED
+
+    @property
+    def record(self) -> ChainRecord | None:
+        """That of a chain's run that has begun."""
+        return self.executions[0].steps if self.executions else None
 
     def meets(self, outcome: ParentOutcome) -> bool:
         """Return whether the run has ended in the way that a dependent job requires."""
@@ -102,13 +107,8 @@ class StepRun(msgspec.Struct, frozen=True):
         run = Run(self.executions) if self.executions else None
         return parent_status(run) if run is not None and run.is_complete else None
 
-    @property
-    def hands_on(self) -> bool:
-        """Whether the run has ended, and triggers the next steps of a stored chain."""
-        return self.status is not None and any(each.state.may_have_run or each.follows_step for each in self.executions)
 
-
-class ChainStep(msgspec.Struct, frozen=True):
+class StepProgress(msgspec.Struct, frozen=True):
     """A job's part in one run of a chain. Its runs are sorted, the newest first."""
 
     job: str
@@ -121,16 +121,27 @@ class ChainStep(msgspec.Struct, frozen=True):
     """The runs that don't count, because this step or one before it ran again."""
     is_due: bool = False
     """Whether the leader is about to trigger it."""
+    chain: str = ""
+    """The chain whose record has it, if any."""
+
+    @property
+    def record(self) -> ChainRecord | None:
+        return self.runs[0].record if self.runs else None
 
     @property
     def is_switched_off(self) -> bool:
         """Whether this is a later step that was skipped because its own definition says so."""
         reasons = {execution.reason for run in self.runs for execution in run.executions}
-        return bool(self.parents and reasons) and reasons.issubset(_INTENDED_SKIPS)
+        return bool(self.parents and reasons) and reasons.issubset(SWITCHED_OFF_REASONS)
 
 
-def chain_state(steps: Collection[ChainStep]) -> ChainState:
-    states = {step.state for step in steps if not step.is_switched_off}
+def chain_state(steps: Collection[StepProgress]) -> ChainState:
+    """A chain counts with its own outcome. Its steps only say whether it waits for another job."""
+    heads = {step.job for step in steps if step.record}
+    waiting = {step.chain for step in steps if step.state is StepState.WAITING_FOR_PARENT}
+    waiting -= {step.chain for step in steps if step.state is StepState.RUNNING}
+    own = (step for step in steps if not step.is_switched_off and step.chain not in heads)
+    states = {StepState.WAITING_FOR_PARENT if step.job in waiting else step.state for step in own}
     replaced = (run for step in steps for run in step.earlier_runs)
     is_busy = any(run.state in _ACTIVE or run.untriggered for run in replaced) or any(step.is_due for step in steps)
     if StepState.RUNNING in states or is_busy:
@@ -154,7 +165,7 @@ class ChainProgress:
         self._counts: dict[tuple[str, int], bool] = {}
         """All runs of the chain, and whether each still counts."""
         self._active: set[tuple[str, int]] = set()
-        self.steps: dict[str, ChainStep] = {}
+        self.steps: dict[str, StepProgress] = {}
         self.is_truncated = False
         """Whether a limit kept the reader from looking at all steps and runs."""
 
@@ -186,24 +197,21 @@ class ChainProgress:
         else:
             state, causes = self._foresee(job, dependency, waiting, is_due=is_due)
         earlier = tuple(run for run in own if not self._counts[run.key])
-        self.steps[job.name] = ChainStep(job.name, parents, state, tuple(sorted({*causes})), runs, earlier, is_due)
+        self.steps[job.name] = StepProgress(job.name, parents, state, tuple(sorted({*causes})), runs, earlier, is_due)
+
+    def add_recorded(self, step: StepProgress) -> None:
+        self._counts |= {run.key: run in step.runs for run in (*step.runs, *step.earlier_runs)}
+        self._active |= {run.key for run in step.runs if run.state in _ACTIVE}
+        self.steps[step.job] = step
 
     def _foresee(
         self, job: Job, dependency: Dependency, waiting: Sequence[ParentRun], *, is_due: bool
     ) -> tuple[StepState, Iterable[str]]:
         """Return the state of a step that has no run, and its causes."""
-        parents = [self.steps[name] for name in dependency.names if name in self.steps]
-        if job.is_later_step and (unfinished := [step.job for step in parents if step.state in _OPEN]):
-            return StepState.WAITING, unfinished
-        is_coming = job.is_later_step and all(any(run.hands_on for run in step.runs) for step in parents)
         foreseen = self._check_parents(dependency)
-        if is_due and (job.is_later_step or foreseen[0] is StepState.SUCCESS):
-            return StepState.WAITING, ()
-        if not is_coming and foreseen[0] is not StepState.SUCCESS:
+        if foreseen[0] is not StepState.SUCCESS:
             return foreseen
-        absence = self._explain_absence(job, dependency, waiting)
-        # A run from before the job became a step has left no record of a blocked step.
-        return foreseen if absence[0] is StepState.UNKNOWN and foreseen[0] is not StepState.SUCCESS else absence
+        return (StepState.WAITING, ()) if is_due else self._explain_absence(job, dependency, waiting)
 
     def _is_ahead_of_parent(self, run: StepRun) -> bool:
         """Return whether a parent's run had not ended when it was read. The steps are read one after another, and a
@@ -222,7 +230,7 @@ class ChainProgress:
             )
 
         current: dict[frozenset[tuple[str, int]], StepRun] = {}
-        for run in sorted(newest_first, key=lambda run: run.state is StepState.SKIPPED):
+        for run in sorted(newest_first, key=lambda run: run.state is StepState.SKIPPED and not run.record):
             if all(self._counts.get(parent.key, True) for parent in run.origin.parents):
                 current.setdefault(family(run), run)
         return tuple(run for run in newest_first if current.get(family(run)) is run)
@@ -240,7 +248,7 @@ class ChainProgress:
 
     def _check_parent(self, parent: Parent) -> tuple[StepState, Iterable[str]]:
         step = self.steps[parent.job]
-        if step.state in _OPEN:
+        if step.state in OPEN_STATES:
             return StepState.WAITING, [step.job]
         if any(run.meets(parent.on) for run in step.runs):
             return StepState.SUCCESS, ()

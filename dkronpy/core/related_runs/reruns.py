@@ -6,16 +6,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, NodeResult, Reason, TriggerOrigin
+from dkronpy.core.model.runs.execution import FIRE_TRIGGERS, Execution, Reason, TriggerOrigin
+from dkronpy.core.model.runs.node_results import NodeResult
 from dkronpy.core.planner.chains.graph import JobLookup
 from dkronpy.core.planner.chains.kinship import is_same_cycle
 from dkronpy.core.planner.chains.parent_runs import (
     MAX_RUN_BYTES_WITH_DATA,
     as_parent_run,
-    as_parent_step,
     fit_into_record,
     with_side_runs,
 )
@@ -98,7 +97,9 @@ class RunSeries:
     def _has_failed(self, run: Run) -> bool:
         """Return whether the run has left its work undone. A pause is intended, so only the newest skip counts."""
         if run.may_have_run:
-            return run.is_complete and not run.succeeded
+            return (
+                run.is_complete and not run.succeeded and run.first.reason not in (Reason.REJECTED, Reason.SUPERSEDED)
+            )
         was_just_paused = run.first.reason == Reason.PAUSED and run is self._runs[-1]
         return (run.first.counts_as_missed or was_just_paused) and not run.first.rerun_of
 
@@ -171,7 +172,6 @@ def build_rerun(
     nodes: Collection[str],
     side_runs: Iterable[Run],
     job_of: JobLookup,
-    chains: ChainIndex,
     *,
     now: TimeNs,
     by: str,
@@ -185,8 +185,7 @@ def build_rerun(
     if not env and not run.may_have_run and first.trigger in FIRE_TRIGGERS and (job := job_of(run.job)) is not None:
         env = schedule_env(job, first.fire)  # The record of a skipped fire has no variables.
     own = as_parent_run(run, None)
-    ended = (each for each in side_runs if each.is_complete and (each.may_have_run or each.first.follows_step))
-    ran = (as_parent_step(each, job_of(each.job), chains) for each in ended)
+    ran = (as_parent_run(each, job_of(each.job)) for each in side_runs if each.is_complete and each.may_have_run)
     fitting = sorted((each for each in ran if is_same_cycle(each, own) is not False), key=lambda each: each.run_id)
     newest = {each.job: with_side_runs(each, ()) for each in fitting}
     sides = fit_into_record([*newest.values()], _MAX_SIDE_RUNS_BYTES)
@@ -199,7 +198,15 @@ def build_rerun(
         description=origin.description,
         data=origin.data,
         parents=origin.parents,
-        chain=replace(first.chain, past_time=first.scheduled_time, backfill="", rerun_at=now, side_runs=sides),
+        chain=replace(
+            first.chain,
+            past_time=first.scheduled_time,
+            backfill="",
+            rerun_at=now,
+            side_runs=sides,
+            shared=None,
+            start=None,
+        ),
         rerun_of=first.rerun_of or run.run_id,
         nodes=tuple(sorted(nodes)),
         kept=tuple(result for result in run.node_results() if nodes and result.node not in nodes),

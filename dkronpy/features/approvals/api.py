@@ -18,7 +18,7 @@ from dkronpy.api.base.schemas import RunId, Timestamp
 from dkronpy.api.jobs.node_filters import NodeFilterSchema, describe_node_filter
 from dkronpy.api.runs.routes import RunInPath, parse_run_id
 from dkronpy.core.model.auth.audit import MAX_DETAIL_CHARS
-from dkronpy.core.model.auth.chain_rights import may_approve
+from dkronpy.core.model.auth.chain_rights import list_approving_roles, may_approve
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import ApprovalAnswer
@@ -28,6 +28,8 @@ from dkronpy.core.values.document import Document
 from dkronpy.core.values.fields import Text
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.features.approvals.store import ANSWERS, AnswerWriter
+from dkronpy.storage.catalog.chain_runs import list_open_runs
+from dkronpy.util.plain_text import join_names
 
 ANSWER_TIMEOUT_SECONDS: Final = 5.0
 """If the leader takes longer to apply an answer, the response is 202."""
@@ -69,7 +71,8 @@ class ApprovalSchema(msgspec.Struct, frozen=True):
     job_name: str
     run_id: RunId
     role: str
-    """Its holders may answer, and so may administrators. If a step and its chain name two, they are joined by `and`."""
+    """Its holders may answer, and so may administrators. If a step has got another role since its chain began, both
+    are joined by `and`."""
     may_answer: bool
     """Whether you may."""
     scheduled_time: Timestamp
@@ -94,8 +97,10 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
     async def approvals(self, request: Request, job: OptionalText) -> CountedList[ApprovalSchema]:
         """The runs that wait for approval, the oldest first.
 
-        job: Only of this job."""
-        runs = (run for run in self._visibility_of(request).in_flight() if job in (None, run.job))
+        job: Only of this job, or of this chain and its steps."""
+        named = self._mirror.definitions.get(job or "", Job(""))
+        names = (job, *self._mirror.chains.get(job or "", ()), named.chain if named.first_step else job)
+        runs = (run for run in self._visibility_of(request).in_flight() if job is None or run.job in names)
         waiting = [(found, run) for run in runs if (found := self._job_if_open(run))]
         waiting.sort(key=lambda pair: pair[1].decided)
         return await respond_counted(request, waiting, lambda pair: self._describe(request, *pair), total=len(waiting))
@@ -105,7 +110,7 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
         """A run that waits for approval, with its parameters and its parents' data.
 
         409: The run doesn't wait for approval."""
-        return self._describe(request, *await self._require_open(name, parse_run_id(id)))
+        return self._describe(request, *await self._require_open(request, name, parse_run_id(id)))
 
     @route(f"POST {RUN_PATH}/approve", Permission.VIEW, errors=[409, 503, 507])
     async def approve(
@@ -134,13 +139,14 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
     ) -> JsonResponse[ApprovalSchema]:
         mirror = self._mirror
         while True:
-            job, run = await self._require_open(name, run_id)
+            job, run = await self._require_open(request, name, run_id)
             body = self._describe(request, job, run)
             if not body.may_answer:
                 problem = f"you need the role {body.role!r} for job {name!r}: GET /v1/whoami lists your roles"
                 raise HttpError(403, problem, headers=FORBIDDEN_HEADERS)
             assert run.approval is not None, "the run waits for one"
             answer = ApprovalAnswer(approves, run.approval.revision, self._now(), author_of(request), comment)
+            name, run_id = run.job, run.run_id
             if await self._writer.put(mirror.jobs[name], run_id, mirror.run_records[name, run_id], answer):
                 break
         try:
@@ -153,13 +159,27 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
                 raise HttpError(409, f"your answer came too late, because {explain_reason(result)}")
         return respond(request, body)
 
-    async def _require_open(self, name: str, run_id: int) -> tuple[Job, Execution]:
-        """Return a run that can be answered now, and its job. Raises HttpError 404 or 409."""
-        self._context.require_job(name)
+    async def _require_open(self, request: Request, name: str, run_id: int) -> tuple[Job, Execution]:
+        """Return a run that can be answered now, and its job. The run of a chain stands for its step that waits, and
+        that of a step for its chain. Raises HttpError 404 or 409."""
+        named = self._context.require_job(name).value
         await self._catalog.requests.wait_for_run(name, run_id)
-        stored = self._mirror.executions.get(name, {}).get(ExecutionKey(name, run_id, 0, ""))
-        if stored is not None and (job := self._job_if_open(stored.value)):
-            return job, stored.value
+        keys = [ExecutionKey(each, run_id, 0, "") for each in (name, named.chain)]
+        runs = [stored.value for key in keys if (stored := self._mirror.executions.get(key.job, {}).get(key))]
+        runs += [
+            run.first
+            for each in list_open_runs(self._mirror, name)
+            if each.key[1] == run_id
+            for run in each.runs.values()
+        ]
+        visible = (run for run in runs if self._visibility_of(request).sees(run.job))
+        waiting = [(job, run) for run in visible if (job := self._job_if_open(run))]
+        if len(waiting) > 1:
+            raise HttpError(
+                409, f"several steps wait: answer for each of {join_names([job.name for job, _ in waiting])}"
+            )
+        if waiting:
+            return waiting[0]
         fix = "it has been answered, has ended or is not due yet; dkron job approvals lists those that wait"
         raise HttpError(409, f"run {run_id} of job {name!r} doesn't wait for approval: {fix}")
 
@@ -168,16 +188,15 @@ class ApprovalRoutes(ContextResource, tag="jobs"):
         job = self._mirror.definitions.get(run.job)
         if job is None or run.approval is None or not run.awaits_approval:
             return None
-        if (needed := self._mirror.chains.find_approval(job, run)) is None or needed.revision != run.approval.revision:
+        if run.approval.revision != job.revision:
             return None
         is_answered = self._mirror.get(ANSWERS, (run.job, run.run_id)) is not None
         return None if is_answered or run.deadline <= self._now() else job
 
     def _describe(self, request: Request, job: Job, run: Execution) -> ApprovalSchema:
-        needed = self._mirror.chains.find_approval(job, run)
-        roles = (
-            () if needed is None else needed.roles
-        )  # A long list is sent in parts, and the job may change meanwhile.
+        roles = list_approving_roles(job, run)
+        for chain in list_open_runs(self._mirror, run.shared.chain) if run.shared else ():
+            run = chain.with_earlier_data(run) if run.shared and chain.key[1] == run.shared.run_id else run
         origin = run.origin or TriggerOrigin()
         visibility = self._visibility_of(request)
         earlier: Mapping[str, Mapping[str, str]] = {} if run.shared is None else run.shared.data

@@ -14,6 +14,7 @@ from dkronpy.storage.catalog.writers.accounts import RoleWriter, TokenWriter, We
 from dkronpy.storage.catalog.writers.audit import Archive, ArchivedStore, Auditor
 from dkronpy.storage.catalog.writers.authorities import AuthorityWriter
 from dkronpy.storage.catalog.writers.backfills import BackfillWriter
+from dkronpy.storage.catalog.writers.chains import ChainWriter
 from dkronpy.storage.catalog.writers.cluster_zone import ClusterZoneWriter
 from dkronpy.storage.catalog.writers.controls import (
     CalendarWriter,
@@ -73,6 +74,7 @@ class Catalog:
         self.cipher = cipher
         self.hooks = hooks
         self.jobs = JobRecordWriter(store, mirror, now, hooks)
+        self.chains = ChainWriter(mirror, self.jobs)
         self.trash = TrashWriter(store, mirror, now)
         self.recent_edits = RecentEdits(mirror)
         self.renames = RenameWriter(store, mirror, now, hooks)

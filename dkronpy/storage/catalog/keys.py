@@ -92,6 +92,7 @@ class Keys:
         self.old_edit = add(NumberedKind("oldedits", Edit, trash_life_cycle, mirrored=False))
         self.run = add(NumberedKind("runs", records.RunRecord, LOCAL_JOB_LIFE_CYCLE, rename=Rename.run))
         self.run_part = add(ExecutionKind("runparts", records.RunPart, LOCAL_JOB_LIFE_CYCLE, rename=Rename.run_part))
+        self.former_step = add(NumberedKind("formersteps", Job, LOCAL_JOB_LIFE_CYCLE, rename=Rename.job))
         # A standby only copies the run requests that are planned for a later time.
         self.trigger = add(
             NumberedKind("triggers", records.TriggerRecord, SHARED_JOB_LIFE_CYCLE, rename=Rename.trigger)

@@ -5,8 +5,9 @@ from collections.abc import Collection, Iterator, Sequence
 
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import Archive, ChainContext, Execution, ExecutionKey, ParentRun
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ExecutionKey, ParentRun
 from dkronpy.core.model.runs.files import list_archives
+from dkronpy.core.model.runs.node_results import Archive
 from dkronpy.core.planner.state.rename import follow_renames
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import RecordChange
@@ -61,6 +62,8 @@ def list_named_archives(job: str, record: _Record) -> Sequence[tuple[str, Archiv
     """Return the archives of other runs that a job's stored record names, each with the job that has left it."""
     if isinstance(record, JobState):
         return [*_archives_of(record.met)] if record.met else ()
+    if isinstance(record, Execution) and record.steps is not None and record.steps.results:
+        return [(each.archive.job, each.archive) for each in record.steps.results if each.archive]
     origin = record.origin if isinstance(record, Execution) else record
     if origin is None:
         return ()
@@ -77,3 +80,6 @@ def _archives_of(runs: Sequence[ParentRun]) -> Iterator[tuple[str, Archive]]:
 def _archives_in(chain: ChainContext) -> Iterator[tuple[str, Archive]]:
     yield from () if chain.shared is None else chain.shared.files
     yield from _archives_of(chain.side_runs)
+    if (start := chain.start) is not None:
+        yield from _archives_of(start.kept)
+        yield from ((job, each.archive) for job, choice in start.nodes.items() for each in choice.kept if each.archive)

@@ -1,7 +1,8 @@
 """Reads the archives that hold the files of executions. `core/model/runs/files.py` describes them."""
 
-from dkronpy.core.model.runs.execution import Archive, ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.files import FilesError, archive_key, encode_bundle, is_bundle
+from dkronpy.core.model.runs.node_results import Archive
 from dkronpy.core.planner.run import Run
 from dkronpy.storage.history.contract import ExecutionQuery, History, StoredOutput
 

@@ -10,8 +10,9 @@ from dkronpy.client import Client
 from dkronpy.cluster.dialling import identity
 from dkronpy.cluster.rpc.channel import message_stream
 from dkronpy.core.model.nodes.messages import ArchiveRequest, ArchiveResponse, DispatchBatch, Inventory
-from dkronpy.core.model.runs.execution import Archive, ExecutionKey
+from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.model.runs.files import FileEntry, encode_index
+from dkronpy.core.model.runs.node_results import Archive
 from tests.cluster.node.test_dialling import KEY, dkron, issue, member
 from tests.support import forked
 from tests.support.agents.dialling import Branch, connect_as

@@ -7,7 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.core.model.runs import files
-from dkronpy.core.model.runs.execution import Archive, ExecutionState, tells_of_lost_data
+from dkronpy.core.model.runs.execution import ExecutionState, tells_of_lost_data
+from dkronpy.core.model.runs.node_results import Archive
 from dkronpy.runner.archives import archive_path, inbox_path
 from dkronpy.runner.spool import spool_name
 from tests.integration.runner.conftest import Agent, fifo, release

@@ -4,7 +4,8 @@ import asyncio
 
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import Archive, ChainContext, Execution, NodeResult, ParentRun, TriggerOrigin
+from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, TriggerOrigin
+from dkronpy.core.model.runs.node_results import Archive, NodeResult
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.pins import MirrorPins

@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from dkronpy.client.short_form import FIRST_STEP_FIELDS, Fields, default_parents, rename_parents
+from dkronpy.client.short_form import HEAD_FIELDS as FIRST_STEP_FIELDS
+from dkronpy.client.short_form import Fields, default_parents, rename_parents
 
 _OWN_FIELDS = ("name", "on", "depends_on", "parent_job", "executor", "executor_config")
 

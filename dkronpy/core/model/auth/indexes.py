@@ -7,7 +7,7 @@ from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
-from dkronpy.core.model.auth.roles import Role, compile_patterns
+from dkronpy.core.model.auth.roles import Role, compile_patterns, names_for_patterns
 from dkronpy.core.model.job import Job
 from dkronpy.util.prefix_index import PrefixIndex, prefix_of
 
@@ -38,7 +38,7 @@ def select_covered(role: Role, jobs: Iterable[Job]) -> Iterable[Job]:
     for field, patterns in _conditions_of(role).items():
         read = field.reader()
         match = compile_patterns(patterns)
-        jobs = [job for job in jobs if match(read(job))]
+        jobs = [job for job in jobs if match(read(job)) or (job.steps and field is _NAME and match(job.steps[0]))]
     return jobs
 
 
@@ -60,12 +60,12 @@ class RoleIndex[Value]:
         found = set[Value]()
         for field in self._entries.fields:
             if field is _NAME:
-                text = name
+                texts = names_for_patterns(name, job)
             elif job is not None:
-                text = field.reader()(job)
+                texts = (field.reader()(job),)
             else:
                 continue
-            for role, value in self._entries.find(field, text):
+            for role, value in chain.from_iterable(self._entries.find(field, text) for text in texts):
                 if role.covers(name, job):
                     found.add(value)
         return found
@@ -106,7 +106,9 @@ class JobIndex:
         """Return the jobs that the role covers. A job that matches several patterns may be repeated."""
         choices = [self._find_candidates(field, patterns) for field, patterns in _conditions_of(role).items()]
         fewest = min(choices, key=_count_names)
-        return select_covered(role, map(self._jobs.__getitem__, chain.from_iterable(fewest)))
+        jobs = [*map(self._jobs.__getitem__, chain.from_iterable(fewest))]
+        heads = [self._jobs[job.chain] for job in jobs if job.first_step and job.chain in self._jobs]
+        return select_covered(role, chain(jobs, heads))
 
     def _find_candidates(self, field: _Field, patterns: tuple[str, ...]) -> list[Collection[str]]:
         if field is _NAME:

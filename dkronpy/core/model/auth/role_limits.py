@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.auth.roles import Access, Permission, Role, matches_any
+from dkronpy.core.model.auth.roles import Access, Permission, Role, matches_any, names_for_patterns
 from dkronpy.core.model.job import Job, ScheduleEntry
 from dkronpy.core.model.nodes.member import strip_tag_count
 from dkronpy.core.options import executors
@@ -54,7 +54,7 @@ def _find_kept_options(old: Job | None, new: Job) -> list[str]:
 
 def _coverage_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield the fields by which a role does not cover a job."""
-    if role.jobs and not matches_any(job.name, role.jobs):
+    if role.jobs and not any(matches_any(name, role.jobs) for name in names_for_patterns(job.name, job)):
         yield "name", describe_allowed(role, role.jobs)
     if role.owners and not matches_any(job.owner, role.owners):
         yield "owner", describe_allowed(role, role.owners)
@@ -65,13 +65,17 @@ def _coverage_refusals(role: Role, job: Job) -> Iterator[Refusal]:
 
 def _limit_refusals(role: Role, job: Job) -> Iterator[Refusal]:
     """Yield what a job does that a role does not allow."""
+    limits_users = role.lacks_users or (role.users and "*" not in role.users)
+    if job.steps:  # A chain runs nothing itself, but its steps get its variables.
+        yield from _directory_refusals(job, {}, f"role {role.name!r} does not allow that") if limits_users else ()
+        return
     if role.executors and not matches_any(job.executor, role.executors):
         yield "executor", describe_allowed(role, role.executors)
     for key, pattern in role.tags.items():
         tag = job.tags.get(key, "")
         if not (matches_any(tag, (pattern,)) or matches_any(strip_tag_count(tag), (pattern,))):
             yield f"tags.{key}", describe_allowed(role, (pattern,))
-    if role.lacks_users or (role.users and "*" not in role.users):
+    if limits_users:
         yield from _user_refusals(role, job)
     if role.executors or role.tags or role.users or role.lacks_users:
         yield from _processor_refusals(role, job)
@@ -107,14 +111,18 @@ def _user_refusals(role: Role, job: Job) -> Iterator[Refusal]:
         instead = "write ulimit or prlimit into the command instead"
         yield "executor_config.ulimits", f"the agent sets the limits as its own user: {why}; {instead}"
     if config.run_dir:  # then PWD does the same as cwd
-        envs = {
-            "executor_config.env": config.env,
-            **{f"schedules.{index}.env.PWD": entry.env for index, entry in enumerate(job.schedules)},
-            **{f"parameters.{index}.name": (each.name,) for index, each in enumerate(job.parameters)},
-        }
-        for name, env in envs.items():
-            if "PWD" in env:
-                yield name, f"the agent enters the directory PWD as its own user: {why}"
+        yield from _directory_refusals(job, config.env, why)
+
+
+def _directory_refusals(job: Job, own_env: Mapping[str, str], why: str) -> Iterator[Refusal]:
+    envs = {
+        "executor_config.env": own_env,
+        **{f"schedules.{index}.env.PWD": entry.env for index, entry in enumerate(job.schedules)},
+        **{f"parameters.{index}.name": (each.name,) for index, each in enumerate(job.parameters)},
+    }
+    for name, env in envs.items():
+        if "PWD" in env:
+            yield name, f"the agent enters the directory PWD as its own user: {why}"
 
 
 def _http_refusals(config: HttpConfig, why: str) -> Iterator[Refusal]:

@@ -123,7 +123,7 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
 
     def covers(self, name: str, job: Job | None) -> bool:
         """Whether the role covers the job of that name. Of a deleted job, only the name is known."""
-        if self.jobs and not matches_any(name, self.jobs):
+        if self.jobs and not any(matches_any(each, self.jobs) for each in names_for_patterns(name, job)):
             return False
         if not (self.owners or self.metadata):
             return True
@@ -147,6 +147,11 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
             return False
         least = _MIN_LEVELS.get(permission)
         return least is None or _LEVELS.index(self.level) >= _LEVELS.index(least)
+
+
+def names_for_patterns(name: str, job: Job | None) -> tuple[str, ...]:
+    """A pattern for the first step of a chain also matches the chain, so that `etl-*` includes `etl`."""
+    return (name, job.steps[0]) if job is not None and job.steps else (name,)
 
 
 def matches_any(text: str, patterns: Iterable[str]) -> bool:

@@ -9,7 +9,8 @@ import msgspec
 
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
 from dkronpy.core.model.nodes.store_id import StoreId
-from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState, Usage
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, Usage
+from dkronpy.core.model.runs.node_results import Archive
 from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, TEXT_VARIABLES
 from dkronpy.core.options.options import PluginDescription
 from dkronpy.core.values.filling import Values

@@ -10,6 +10,8 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from dkronpy.core.model.runs.chain_record import ChainRecord
+from dkronpy.core.model.runs.node_results import Archive, NodeResult
 from dkronpy.core.options.checks import CheckStatus
 from dkronpy.core.values.units import MINUTE, SECOND, DurationNs, TimeNs
 
@@ -50,25 +52,6 @@ class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return Usage(self.cpu + other.cpu, max(self.max_memory or 0, other.max_memory or 0) or None)
 
 
-class Archive(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """Names the files that an execution of a job has left, see `files.py`. `size` is that of their archive."""
-
-    run_id: int
-    attempt: int
-    node: str
-    size: int
-
-
-class NodeResult(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """How the last attempt of a run on one node has ended."""
-
-    node: str
-    success: bool
-    return_data: str = ""
-    archive: Archive | None = None
-    nothing_to_do: bool = False
-
-
 class NodeFilter(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Narrows a job's tags for one run: to these `nodes`, if there are any, and to those with all these `tags`."""
 
@@ -82,27 +65,56 @@ class NodeFilter(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class SharedContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """What the steps of a stored chain share. Jobs outside the chain get none of it."""
+    """A step's place in the run of its chain, and what it gets from the steps before its parents. Jobs outside the
+    chain get none of it."""
 
     chain: str
-    variables: tuple[str, ...] = ()
-    """The names of the chain's parameters and of its schedule's variables."""
-    env: dict[str, str] = {}
-    """Their values, between two steps. A trigger or a run has them as its own `env`."""
-    data: dict[str, dict[str, str]] = {}
-    """The return data of the steps before the parents, by job and node, as far as it fits."""
+    run_id: int = 0
+    """That of the chain's run. It is 0 in the history of 0.6.0, whose chains had no runs of their own."""
+    stamp: TimeNs = 0
+    """The `Job.stamp` of the step in that run."""
+    time: TimeNs = 0
+    """The scheduled time of that run, if it begins at this step."""
+    is_requested: bool = False
+    """Whether somebody has asked for that run now, so that no pause or calendar holds its steps."""
     files: tuple[tuple[str, Archive], ...] = ()
     """The files that the parents pass on from earlier jobs, each with its job."""
-    nodes: tuple[str, ...] = ()
-    """Where the last steps ran, if a handler of the chain has `same_node`."""
-    failed: str = ""
-    """An earlier step that has failed."""
-    approved: TimeNs = 0
-    """The newest `Job.revision` among the steps when the chain was approved, or 0."""
-    lacks_env: bool = False
     lacks_files: bool = False
     """Whether files were lost on the way, or are private."""
+    nodes: tuple[str, ...] = ()
+    """Where the last steps ran, if this is a handler with `same_node`."""
+    failed: str = ""
+    """An earlier step that has failed."""
+    status: str = ""
+    """For a handler, how the chain's run would end if this were all."""
     only: NodeFilter | None = None
+    data: dict[str, dict[str, str]] = {}
+    """The return data of the steps before the parents, by job and node. It is only added when it is needed, because a
+    copy in each record would grow with the square of the steps."""
+    labels: dict[str, str] = {}
+    """Added with `data`: the names of those steps and of the parents within the chain, by job."""
+
+
+class NodeChoice(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """The nodes of a rerun. Without any, the job's tags pick them. `kept` are other nodes' results that count."""
+
+    nodes: tuple[str, ...] = ()
+    kept: tuple[NodeResult, ...] = ()
+
+
+class ChainStart(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """How the run of a chain begins, unless it is simply at the first step."""
+
+    first: str = ""
+    """The step at which it begins. It then only has the steps after that one."""
+    named: str = ""
+    """The step that the request has named. Its run gets the same id, which the caller has been told."""
+    kept: tuple[ParentRun, ...] = ()
+    """The runs of an earlier try that still count: those of steps, and of their parents outside the chain."""
+    nodes: dict[str, NodeChoice] = {}
+    """The steps that are only repeated on some nodes."""
+    replaces: tuple[int, int] | None = None
+    """An earlier try that was still open: its run id, and how many of its steps had ended."""
 
 
 class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -127,9 +139,12 @@ class ChainContext(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     shared: SharedContext | None = None
     lateness: DurationNs = 0
     """The `lateness` of the chain's first step."""
+    start: ChainStart | None = None
+    """Only the run of a chain with `steps` has this, and doesn't hand it on."""
 
 
 NO_CHAIN: Final = ChainContext()
+_AT_FIRST_STEP: Final = ChainStart()
 
 
 class ParentStatus(StrEnum):
@@ -379,13 +394,15 @@ class Declined(msgspec.Struct, frozen=True, gc=False):
 
 
 class RunApproval(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """A run's need for approval, and the answer. It only holds for the job's `revision`, see `ChainIndex`."""
+    """A run's need for approval, and the answer. It only holds for the job's `revision`."""
 
     revision: TimeNs
     at: TimeNs = 0
     """When the user `by` answered, or 0 if nobody has."""
     by: str = ""
     comment: str = ""
+    roles: tuple[str, ...] = ()
+    """Whoever answers needs all of these. Without any, it is the role in the job's `approval`."""
 
 
 class SlotLimits(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defaults=True):
@@ -489,6 +506,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     limits: SlotLimits | None = None
     drained_nodes: tuple[str, ...] = ()
     """In one execution of a run: the nodes that the run has left out, because they were drained when it began."""
+    steps: ChainRecord | None = None
+    """Only the run of a chain has this, once it has begun. It is one execution without a node."""
 
     @property
     def key(self) -> ExecutionKey:
@@ -560,13 +579,22 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def follows_step(self) -> bool:
-        """Whether another step of its chain has caused the run. Any other run of a step begins a run of the chain."""
-        return self.trigger is Trigger.PARENT and self.shared is not None
+        """Whether this is a step's part in a run of its chain."""
+        shared = self.shared
+        return shared is not None and (shared.run_id != 0 or self.trigger is Trigger.PARENT)
+
+    @property
+    def start(self) -> ChainStart:
+        """For the run of a chain, how it begins."""
+        return (self.origin and self.origin.chain and self.origin.chain.start) or _AT_FIRST_STEP
 
     @property
     def scheduled_time(self) -> TimeNs:
         """The time that the run works for: `fire`, except in a rerun and in the steps after a rerun or a backfill."""
-        return self.fire if self.origin is None else self.chain.past_time or self.fire
+        if self.origin is None:
+            return self.fire
+        chain = self.chain
+        return chain.past_time or (chain.shared and chain.shared.time) or self.fire
 
     @property
     def chain_time(self) -> TimeNs:

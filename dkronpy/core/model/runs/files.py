@@ -15,7 +15,8 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
-from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionKey, ParentRun
+from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ParentRun
+from dkronpy.core.model.runs.node_results import Archive
 from dkronpy.core.model.runs.parent_variables import find_parent_variables
 
 RETURN_FILES_VARIABLE: Final = "RETURN_FILES_DIR"
@@ -93,7 +94,7 @@ def needs_parent_files(config: Mapping[str, str]) -> bool:
 
 def list_archives(runs: Sequence[ParentRun]) -> tuple[tuple[str, Archive], ...]:
     """Return the archives that these runs have left, each with its job."""
-    return tuple((run.job, archive) for run in runs for archive in run.files)
+    return tuple((archive.job or run.job, archive) for run in runs for archive in run.files)
 
 
 def find_file_options(config: Mapping[str, str]) -> list[str]:

@@ -4,6 +4,7 @@ from typing import Final
 
 CHAIN_TIME_VARIABLE: Final = "CHAIN_SCHEDULE_TIME"
 FAILED_STEP_VARIABLE: Final = "CHAIN_FAILED_STEP"
+CHAIN_STATUS_VARIABLE: Final = "CHAIN_STATUS"
 NODE_VARIABLE: Final = "DKRON_NODE"
 """Not `DKRON_NODE_NAME`, which is a setting of the agents that a job may start."""
 HARMLESS_VARIABLES: Final = frozenset(

@@ -7,9 +7,12 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.dependency import ParentOutcome, RequiredParents, StepCondition
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import NodeResult, ParentRun, ParentStatus, Reason, SharedContext
+from dkronpy.core.model.runs.execution import ExecutionState, ParentRun, ParentStatus, Reason, SharedContext
+from dkronpy.core.model.runs.node_results import NodeResult
 from dkronpy.core.planner.run import Run
 
+SWITCHED_OFF_REASONS: Final = frozenset({Reason.DISABLED, Reason.SHADOW, Reason.EXCLUDED})
+"""A step that is skipped for one of these was meant not to run."""
 _FAILURES: Final = frozenset({ParentStatus.FAILED, ParentStatus.PARTIALLY_FAILED})
 _IDLE: Final = frozenset({ParentStatus.NOTHING_TO_DO, ParentStatus.NOT_NEEDED})
 _STATUSES_BY_OUTCOME: Final[dict[ParentOutcome, frozenset[str]]] = {
@@ -24,24 +27,30 @@ def parent_status(run: Run) -> ParentStatus:
     if not run.may_have_run:
         is_unmet = run.first.reason in (Reason.BLOCKED, Reason.NOT_NEEDED)
         return ParentStatus(run.first.reason) if is_unmet else ParentStatus.SKIPPED
+    if run.first.steps is not None and run.first.success:
+        return ParentStatus(run.first.reason or ParentStatus.SUCCESS)
     status = ParentStatus(run.status().value)
     is_idle = status is ParentStatus.SUCCESS and all(result.nothing_to_do for result in run.node_results())
     return ParentStatus.NOTHING_TO_DO if is_idle and run.node_results() else status
+
+
+def step_status(run: Run) -> ParentStatus:
+    """Return what a step's complete run means for its chain."""
+    if any(each.replaced for each in run.last_attempts()):  # The chain has gone on as if it were lost.
+        return ParentStatus.FAILED
+    if run.may_have_run:
+        return parent_status(run)
+    if run.first.state is ExecutionState.SKIPPED and run.first.reason in SWITCHED_OFF_REASONS:
+        return ParentStatus.NOT_NEEDED
+    return ParentStatus.FAILED if run.has_failed else parent_status(run)
 
 
 def meets(outcome: ParentOutcome, status: str) -> bool:
     return status in _STATUSES_BY_OUTCOME[outcome]
 
 
-def is_step_after(job: Job, parent: Job | None) -> bool:
-    """Return whether a job and its parent are steps of one chain. Every end of the parent then triggers the job."""
-    return job.is_later_step and parent is not None and parent.chain == job.chain
-
-
-def is_triggered_by(job: Job, run: Run, parent: Job) -> bool:
-    """Return whether the end of a `parent`'s run concerns its dependent `job`."""
-    if is_step_after(job, parent):
-        return True
+def is_triggered_by(job: Job, run: Run) -> bool:
+    """Return whether the end of a parent's run concerns its dependent `job`."""
     return run.may_have_run and _is_met(job, with_nodes(job, run, ParentRun(run.job, 0, status=parent_status(run))))
 
 
@@ -64,7 +73,7 @@ def with_nodes(job: Job, run: Run, parent: ParentRun) -> ParentRun:
     results = run.node_results()
     nodes = [each.node for each in results if each.node not in unstarted and meets(outcome, _node_status(each))]
     undone = () if outcome is ParentOutcome.FAILURE else [each.node for each in results if not each.success]
-    return replace(parent, nodes=tuple(nodes), left_out=tuple(sorted({*undone}.difference(nodes))))
+    return replace(parent, nodes=tuple(dict.fromkeys(nodes)), left_out=tuple(sorted({*undone}.difference(nodes))))
 
 
 def _node_status(result: NodeResult) -> ParentStatus:
@@ -73,12 +82,17 @@ def _node_status(result: NodeResult) -> ParentStatus:
     return ParentStatus.NOTHING_TO_DO if result.nothing_to_do else ParentStatus.SUCCESS
 
 
-def find_unmet_condition(job: Job, parents: Sequence[ParentRun], shared: SharedContext) -> tuple[Reason, str] | None:
-    """Return why a step of a chain doesn't run after these runs, and that in words, or None if it runs."""
+def find_unmet_condition(
+    job: Job, parents: Sequence[ParentRun], shared: SharedContext, absent: Sequence[str]
+) -> tuple[Reason, str] | None:
+    """Return why a step doesn't run after these runs of earlier steps, and that in words, or None if it runs. Its
+    `absent` parents are no part of the chain's run."""
     if job.is_handler:
         return None if job.on is StepCondition.ALWAYS or shared.failed else (Reason.NOT_NEEDED, "no step has failed")
     unmet = [parent for parent in parents if not _is_met(job, parent)]
     needs_all = job.depends_on is None or job.depends_on.require is RequiredParents.ALL
+    if absent and needs_all and not unmet:
+        return Reason.NOT_NEEDED, f"it also needs {absent[0]}, which is no part of this run"
     if not unmet or (not needs_all and len(unmet) < len(parents)):
         return None
     needless = [

@@ -12,7 +12,8 @@ class Kinship:
 
     def __init__(self, dependency: Dependency, job_of: JobLookup) -> None:
         def parents_of(name: str) -> tuple[str, ...]:
-            return () if (job := job_of(name)) is None else job.parents
+            job = job_of(name)
+            return () if job is None else (job.chain,) if job.first_step else job.parents
 
         self.lines = {name: find_reachable(name, parents_of) for name in dependency.names}
         """Each parent together with its ancestors."""

@@ -69,8 +69,6 @@ class Join:
     dependency: Dependency
     kinship: Kinship
     under_way: Sequence[ParentRun] = ()
-    steps: Collection[str] = ()
-    """The steps of the job's chain."""
 
     def note_sampled(self, parent_runs: Sequence[ParentRun], new: ParentRun) -> ParentRun:
         """Return the new run, with the jobs added to `chain.sampled` of which this join drops some runs.
@@ -102,9 +100,8 @@ class Join:
         return left, cycles
 
     def _accepts(self, side: ParentRun) -> bool:
-        """Between the steps of a chain, every end counts."""
         outcome = self.dependency.required_outcome(side.job)
-        return outcome is not None and (side.job in self.steps or meets(outcome, side.status))
+        return outcome is not None and meets(outcome, side.status)
 
     # ---- Within a family.
 

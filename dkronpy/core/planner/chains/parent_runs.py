@@ -5,18 +5,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import (
     ChainContext,
     Execution,
     ExecutionState,
     ParentRun,
-    SharedContext,
+    ParentStatus,
     tells_of_lost_data,
 )
 from dkronpy.core.model.runs.files import bundle_archives
-from dkronpy.core.planner.chains.conditions import parent_status
+from dkronpy.core.planner.chains.conditions import parent_status, step_status
 from dkronpy.core.planner.chains.sharing import hand_on
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.differences import json_size
@@ -43,7 +42,7 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
         parameters={name: run.env[name] for name in names if name in run.env},
         return_data={result.node: result.return_data for result in results if result.return_data},
         incomplete=any(map(_has_lost_data, run.last_attempts())),
-        chain=run.first.chain if run.first.shared is None else with_shared(run.first.chain, None),
+        chain=run.first.chain if run.origin is None else replace(run.first.chain, shared=None, start=None),
         files=tuple(result.archive for result in results if result.archive),
         failed_nodes=tuple(result.node for result in results if not result.success and result.node not in skipped),
     )
@@ -51,22 +50,23 @@ def as_parent_run(run: Run, job: Job | None) -> ParentRun:
 
 
 def _has_lost_data(execution: Execution) -> bool:
+    if execution.steps is not None:
+        return any(not result.node for result in execution.steps.results)
     if execution.error:
         return tells_of_lost_data(execution.error)
     # The previous leader may have stored a very large run without its results' details.
     return execution.success and not execution.reported and execution == execution.without_details
 
 
-def with_shared(chain: ChainContext, shared: SharedContext | None) -> ChainContext:
-    return replace(chain, shared=shared)
-
-
-def as_parent_step(run: Run, job: Job | None, chains: ChainIndex) -> ParentRun:
-    """Like `as_parent_run`, with what the next steps of the job's chain get."""
-    parent = as_parent_run(run, job)
-    if job is None or not job.chain:
-        return parent
-    parent = replace(parent, chain=with_shared(parent.chain, hand_on(run, job, chains.steps_of(job).values())))
+def as_parent_step(run: Run, job: Job) -> ParentRun:
+    """Like `as_parent_run`, for the next steps of the job's chain."""
+    status = step_status(run)
+    shared = hand_on(run, job, has_failed=status in (ParentStatus.FAILED, ParentStatus.PARTIALLY_FAILED))
+    parent = replace(
+        as_parent_run(run, job),
+        status=status.value,
+        chain=ChainContext(run.first.chain_time, past_time=run.first.chain.past_time, shared=shared),
+    )
     return parent if run.size <= MAX_RUN_BYTES_WITH_DATA else _without_data(parent)
 
 
@@ -85,23 +85,17 @@ def fit_into_record(runs: Sequence[ParentRun], max_bytes: int = MAX_PARENT_RUNS_
             break
         kept.append(run)
         room -= size
-    for fuller in ([*map(_without_earlier_data, runs)], runs):  # Each branch has a copy of the earlier steps' data.
-        for index, run in enumerate(kept):
-            if (size := json_size(fuller[index]) - json_size(run)) <= room:
-                kept[index] = fuller[index]
-                room -= size
+    for index, run in enumerate(kept):
+        if (size := json_size(runs[index]) - json_size(run)) <= room:
+            kept[index] = runs[index]
+            room -= size
     return tuple(kept)
-
-
-def _without_earlier_data(run: ParentRun) -> ParentRun:
-    shared = run.chain.shared
-    return run if shared is None else replace(run, chain=with_shared(run.chain, replace(shared, data={})))
 
 
 def _without_data(run: ParentRun) -> ParentRun:
     if (shared := run.chain.shared) is not None:
-        shared = replace(shared, env={}, data={}, files=(), lacks_files=shared.lacks_files or bool(shared.files))
-        run = replace(run, chain=with_shared(run.chain, shared))
+        shared = replace(shared, files=(), lacks_files=shared.lacks_files or bool(shared.files))
+        run = replace(run, chain=replace(run.chain, shared=shared))
     if len(run.failed_nodes) > _MAX_NODES_WITHOUT_DATA:
         run = replace(run, failed_nodes=())
     if run.parameters or run.return_data:

@@ -15,6 +15,7 @@ from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.admission.control import Admission
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.batch import Batch, Cost
+from dkronpy.core.planner.definitions.former_steps import keep_former_steps
 from dkronpy.core.planner.results.counters import restore_counters
 from dkronpy.core.planner.scheduler_state import DOWNTIME, SchedulerState
 from dkronpy.core.planner.starting.decisions import apply_decision
@@ -117,11 +118,10 @@ def _adopt(scheduler: SchedulerState, batch: Batch, name: str, edits: Sequence[E
         scheduler.enqueue(line.ticket)
     if not edits:
         scheduler.remove_backlog(name)
+        keep_former_steps(scheduler, batch, [backlog.adopted])
         return
     since = edits[-1].since
     newest = edits[-1].job
-    scheduler.check_chain_again(backlog.adopted)
-    scheduler.check_chain_again(newest)
     decided_fires = scheduler.decided_fires(name, edits)
     settled = () if decided_fires is None else decided_fires.fires_after(since)
     if _parent_conditions(backlog.adopted) != _parent_conditions(newest):
@@ -141,6 +141,7 @@ def _adopt(scheduler: SchedulerState, batch: Batch, name: str, edits: Sequence[E
         if edit.restored is not None and (not deletions or edit.since > deletions[-1]):
             state = restore_counters(state, edit.restored)
     definitions = [backlog.adopted, *(edit.job for edit in edits)]
+    keep_former_steps(scheduler, batch, definitions)
     state = _apply_shadow_changes(state, definitions)
     if not deletions and (backlog.adopted is not None or len(edits) > 1):  # New and deleted jobs have none.
         state = keep_earlier_work(state, scheduler.runs.of_job(name), definitions)

@@ -10,14 +10,15 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.records import TriggerRecord
-from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, NodeResult, ParentRun, Reason, Trigger
+from dkronpy.core.model.runs.execution import NO_CHAIN, ChainContext, ParentRun, Reason, Trigger
+from dkronpy.core.model.runs.node_results import NodeResult
 from dkronpy.core.planner.batch import Batch, Cost
-from dkronpy.core.planner.chains.conditions import is_step_after, is_triggered_by, with_nodes
+from dkronpy.core.planner.chains.conditions import is_triggered_by, with_nodes
 from dkronpy.core.planner.chains.graph import find_side_parents
 from dkronpy.core.planner.chains.kinship import Kinship
 from dkronpy.core.planner.chains.matching import Cycle, Join, inherit_chain
-from dkronpy.core.planner.chains.parent_runs import as_parent_step, fit_into_record, with_side_runs
-from dkronpy.core.planner.chains.sharing import merge_shared
+from dkronpy.core.planner.chains.outside_parents import with_parent_run
+from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record, with_side_runs
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import TimeNs
@@ -35,16 +36,17 @@ def remove_from_store(scheduler: SchedulerState, batch: Batch, run: Run) -> None
 
 
 def remember_dependents(scheduler: SchedulerState, run: Run, job: Job) -> None:
-    """Note in a complete run which dependent jobs it triggers. A run that did not take place only triggers the next
-    steps of its chain, and only if the chain has begun."""
-    scheduler.check_chain_again(job)
-    if run.job not in scheduler.dependents or not (run.may_have_run or run.first.follows_step):
+    """Note in a complete run which dependent jobs it triggers. Those in its own chain are left to `steps.py`."""
+    if run.job not in scheduler.dependents or not run.may_have_run:
         return
     if all(each.is_recalled or each.reason == Reason.UNKNOWN_OUTCOME for each in run.last_attempts()):
         return  # The dependents were triggered before the store went back to older data, and would run twice.
-    names = sorted(scheduler.dependents[run.job], key=lambda name: (not scheduler.names_important_job(name), name))
+    names = scheduler.dependents[run.job].difference(scheduler.chains.get(job.chain, ()))
+    if (chain := scheduler.chain_runs.of_step(run.first)) is not None:
+        names -= chain.positions.keys()
+    names = sorted(names, key=lambda name: (not scheduler.names_important_job(name), name))
     dependents = filter(None, map(scheduler.current, names))
-    run.dependents = tuple(dependent.name for dependent in dependents if is_triggered_by(dependent, run, job))
+    run.dependents = tuple(dependent.name for dependent in dependents if is_triggered_by(dependent, run))
     if run.dependents:
         scheduler.add_ended_run(run)
 
@@ -67,16 +69,12 @@ def start_dependents(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> No
 
 
 def _trigger_dependents(scheduler: SchedulerState, batch: Batch, run: Run, now: TimeNs) -> None:
-    job = scheduler.known_job(run.job)
-    parent = as_parent_step(run, job, scheduler.chains)
+    parent = as_parent_run(run, scheduler.known_job(run.job))
     parent = replace(parent, traceparent=scheduler.tracing.of_run(run.first))
-    scheduler.check_chain_again(job)
     while run.dependents and batch.has_room(Cost.REQUEST):
         name = run.dependents[0]
         run.dependents = run.dependents[1:]
-        dependent = scheduler.jobs.get(name)
-        # An edit may have taken the dependent job out of the chain, after a run that doesn't meet its condition.
-        if dependent is not None and (job is None or not job.chain or is_triggered_by(dependent, run, job)):
+        if (dependent := scheduler.jobs.get(name)) is not None:
             trigger_dependent(scheduler, batch, name, with_nodes(dependent, run, parent), now)
     scheduler.runs.waiting_dependents.put((run.job, run.run_id), run.job, len(run.dependents))
     batch.put_run(run)
@@ -94,7 +92,10 @@ def trigger_dependent(scheduler: SchedulerState, batch: Batch, name: str, parent
     needed = find_side_parents(name, scheduler.known_job, scheduler.dependents) if parent.chain.side_runs else ()
     sides = [run for run in parent.chain.side_runs if run.job in needed]
     state = scheduler.state(name)
-    if dependency.needs_only_one_parent:
+    if scheduler.head_of(job) is not None:
+        batch.set_state(scheduler.states, name, replace(state, met=with_parent_run(state.met, parent)))
+        scheduler.chain_runs.note_change(job.chain)
+    elif dependency.needs_only_one_parent:
         _add_trigger(scheduler, batch, job, [parent], inherit_chain([Cycle([with_side_runs(parent, sides)])]), at)
     elif scheduler.other_cluster.is_in_charge:
         # Another cluster is scheduling, and only that one knows the other parents' runs.
@@ -104,7 +105,7 @@ def trigger_dependent(scheduler: SchedulerState, batch: Batch, name: str, parent
         related = kinship.lines_of(kinship.related)
         arrived = {run.key for run in (*state.met, parent)}
         under_way = [run for run in runs_under_way(scheduler, related) if run.key not in arrived]
-        join = Join(dependency, kinship, under_way, scheduler.chains.steps_of(job) if job.is_later_step else ())
+        join = Join(dependency, kinship, under_way)
         if name in scheduler.dependents:
             parent = join.note_sampled(state.met, parent)
         waiting, cycles = join.match(state.met, parent)
@@ -119,15 +120,11 @@ def _add_trigger(
     scheduler: SchedulerState, batch: Batch, job: Job, parents: Sequence[ParentRun], chain: ChainContext, at: TimeNs
 ) -> None:
     runs = fit_into_record([*(replace(run, chain=NO_CHAIN) for run in parents), *chain.side_runs])
-    shared = merge_shared([run for run in parents if is_step_after(job, scheduler.known_job(run.job))])
-    env: dict[str, str] = {} if shared is None else shared.env
-    if shared is not None:
-        shared = replace(shared, env={}, lacks_env=shared.lacks_env or len(env) < len(shared.variables))
-    chain = replace(chain, side_runs=runs[len(parents) :], shared=shared)
+    chain = replace(chain, side_runs=runs[len(parents) :], shared=None)
     # The job has not done its work on these nodes, so the steps after it must not take its run for a success.
     kept = tuple(NodeResult(node, False) for run in parents for node in run.left_out)
     by = ", ".join(f"{run.job}/{run.run_id}" for run in parents)
-    record = TriggerRecord(at, Trigger.PARENT, by, env, parents=runs[: len(parents)], chain=chain, kept=kept)
+    record = TriggerRecord(at, Trigger.PARENT, by, parents=runs[: len(parents)], chain=chain, kept=kept)
     name = job.name
     run_id = scheduler.unused_run_id(name, scheduler.now)
     batch.put_trigger(name, run_id, record)

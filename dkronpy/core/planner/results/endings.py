@@ -166,7 +166,7 @@ def _next_attempt(
     scheduler: SchedulerState, run: Run, job: Job | None, failed: Execution, now: TimeNs, *, refused: bool
 ) -> tuple[Execution | None, str]:
     """Return the next attempt after a failed one, or why none follows although the job allows it."""
-    if job is None or failed.success or failed.reason not in ("", Reason.NO_TARGET):
+    if job is None or failed.success or failed.steps is not None or failed.reason not in ("", Reason.NO_TARGET):
         return None, ""
     if failed.state is ExecutionState.MISSED and sum(each.attempt == 1 for each in run.executions.values()) > 1:
         return None, ""  # A second execution on one of the other nodes would only hide that this one was left out.
@@ -184,12 +184,12 @@ def _next_attempt(
 def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None, last: RunEnding) -> None:
     """End a run whose last execution has ended: free its slot, and set the job's status."""
     scheduler.runs.end_run(run)
+    scheduler.chain_runs.note_end(run)
     if job is None:
         return
     if not run.may_have_run:
         if run.first.counts_as_missed:
             batch.set_state(scheduler.states, job.name, _state_after_miss(scheduler, job, run.first))
-        remember_dependents(scheduler, run, job)
         return
     state = scheduler.state(job.name)
     status = run.status()
@@ -312,7 +312,7 @@ def remove_archived_runs(scheduler: SchedulerState, batch: Batch) -> None:
         if run is None or run.executions.get(key) != execution:
             continue
         run.archived.add(key)
-        if run.external and key in run.reports_sent:  # The run stays in the store, and the next leader must know.
+        if (run.external or run.is_in_open_chain) and key in run.reports_sent:  # The next leader must know.
             batch.put_run(run)
         if run.may_leave_store:
             remove_from_store(scheduler, batch, run)

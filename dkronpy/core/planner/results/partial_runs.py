@@ -11,7 +11,9 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 
 
 def leaves_out_nodes(scheduler: SchedulerState, job: Job, run: Run) -> bool:
-    """Return whether the run's request has left out any of the job's nodes."""
+    """Return whether the run's request has left out any of the job's nodes, or of a chain's steps."""
+    if run.first.steps is not None:
+        return bool(run.first.steps.left_out or run.first.only)
     if run.first.only is None:
         return False
     try:

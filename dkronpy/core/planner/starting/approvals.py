@@ -33,7 +33,7 @@ def _apply_answer(scheduler: SchedulerState, batch: Batch, run: Execution, answe
         skip_queued_run(scheduler, batch, run, WhyNot(Reason.REJECTED, why), now)
         return
     job = scheduler.job_of(run)
-    why_not = WhyNot(Reason.PAUSED) if scheduler.is_paused else job and find_wait(scheduler, job, new=False, run=run)
+    why_not = WhyNot(Reason.PAUSED) if scheduler.is_paused else job and find_wait(scheduler, job, new=False)
     scheduler.queue.remove(run.job, run.run_id)
     replace_execution(scheduler, batch, why_not.apply_to(run, ExecutionState.QUEUED) if why_not else run)
     scheduler.queue.add(run.job, run.run_id, for_past=run.is_for_past)
@@ -47,8 +47,7 @@ def end_outdated_requests(scheduler: SchedulerState, batch: Batch, now: TimeNs) 
         for run_id in () if name in scheduler.backlogs else [*queue.unapproved.get(name, ())]:
             run = scheduler.runs.placeholder(name, run_id)
             job = scheduler.job_of(run)
-            needed = job and scheduler.chains.find_approval(job, run)
-            if needed and run.approval is not None and run.approval.revision == needed.revision:
+            if job is not None and run.approval is not None and run.approval.revision == job.revision:
                 continue
             if not batch.has_room(Cost.RUN):
                 return

@@ -12,7 +12,12 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.execution import Execution, ParentRun, ParentStatus
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.parent_variables import find_parent_variables, names_of_parent, variable_name
-from dkronpy.core.model.runs.variables import CHAIN_TIME_VARIABLE, FAILED_STEP_VARIABLE, NODE_VARIABLE
+from dkronpy.core.model.runs.variables import (
+    CHAIN_STATUS_VARIABLE,
+    CHAIN_TIME_VARIABLE,
+    FAILED_STEP_VARIABLE,
+    NODE_VARIABLE,
+)
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.options.shell import SHELL_DESCRIPTION
 from dkronpy.core.planner.chains.sharing import is_readable, lacks_files, without_private_data
@@ -38,6 +43,7 @@ def build_chain_env(execution: Execution, executor: str) -> dict[str, str]:
         return env
     if execution.shared is not None:
         env[FAILED_STEP_VARIABLE] = execution.shared.failed
+        env |= {CHAIN_STATUS_VARIABLE: execution.shared.status} if execution.shared.status else {}
     certain, of_parents = name_parent_values(execution, _list_values, _list_data)
     room = MAX_ECS_VARIABLES_BYTES if executor == "ecs" else MAX_VARIABLES_BYTES
     for _, size, name, value in sorted((pair[0] not in of_parents, json_size(pair), *pair) for pair in certain.items()):
@@ -66,7 +72,9 @@ def name_parent_values(
     if (shared := execution.shared) is not None:
         earlier = ((job, list_data(data)) for job, data in shared.data.items())
         for job, values in (*((parent.job, list_values(parent)) for parent in parents), *earlier):
-            for (key, value), label in product(values, names_of_parent(job, shared.chain)):
+            for (key, value), label in product(
+                values, {*names_of_parent(job, shared.chain), shared.labels.get(job, job)}
+            ):
                 candidates[variable_name(label, key)].add(value)
     return {name: values.pop() for name, values in candidates.items() if len(values) == 1}, of_parents
 
@@ -86,8 +94,6 @@ def describe_missing_data(execution: Execution, job: Job, cluster_env: Container
         return f"{join_names(former)} has left files for this run, but is no longer its parent: start a new run"
     if not (job.parents and needs_variables(job.executor, job.executor_config)):
         return ""
-    if execution.shared is not None and execution.shared.lacks_env:
-        return "the chain's parameters were too large to be passed on: give it shorter ones"
     if job.is_handler:  # Its missing values are empty.
         return ""
     readable = [run for run in parents if is_readable(run, job)]

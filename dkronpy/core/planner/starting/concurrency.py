@@ -13,6 +13,8 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.model.runs.trial import is_trial_of
+from dkronpy.core.planner.admission.control import Admission
+from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.missing_nodes import (
     MAX_FIRES_AWAITING_NODE,
     find_nodes,
@@ -28,19 +30,18 @@ from dkronpy.core.values.units import DurationNs, TimeNs
 
 MAX_QUEUED_TRIGGERS: Final = 100
 """How many triggered runs can wait for a concurrency group, even if the job's `queue_limit` is lower."""
+BUSY_NODES: Final = WhyNot(Reason.NO_TARGET, ReasonDetails(behind=Bottleneck.NODES))
 _REASONS_BY_VALUE: Final = {reason.value: reason for reason in Reason}
 
 
 def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
-    """Return the job's oldest queued run. Runs that the gate holds back, that wait for nodes which the others don't
-    need, or that wait for the end of a chain's run to which the others belong, are in nobody's way."""
+    """Return the job's oldest queued run. Runs that the gate holds back, or that wait for nodes which the others don't
+    need, are in nobody's way."""
     run_ids = scheduler.queue.by_job.get(job.name, ())
     is_gate_closed = bool(run_ids) and is_closed(scheduler, job)
     for run_id in run_ids:
         run = scheduler.runs.placeholder(job.name, run_id)
         if is_gate_closed and run.is_held:
-            continue
-        if job.is_later_step and find_chain_runs(scheduler, job, run):
             continue
         awaits_own_nodes = run.deadline and (run.only or required_nodes(scheduler, job, run))
         missing = find_nodes(scheduler, job, run)[1] if awaits_own_nodes else None
@@ -49,35 +50,14 @@ def next_queued_run(scheduler: SchedulerState, job: Job) -> Execution | None:
     return None
 
 
-def find_chain_runs(scheduler: SchedulerState, job: Job, run: Execution | None) -> list[tuple[str, int]]:
-    """Return the runs and triggers, as (job, run id), that keep the job's chain busy. They only matter if the chain
-    allows no overlap, and only for a `run` that would begin another run of the chain."""
-    if not job.chain or (run is not None and run.follows_step):
-        return []
-    first = scheduler.chains.first_step(job.chain)
-    if first is None or first.may_overlap:
-        return []
-    found: list[tuple[str, int]] = []
-    for name in scheduler.chains.steps_of(job):
-        for each in scheduler.runs.of_job(name):
-            has_begun = each.placeholder is None or each.first.follows_step
-            if each.dependents or (has_begun and not each.is_complete):
-                found.append((name, each.run_id))
-        for run_id, chain in scheduler.triggers.chained.get(name, {}).items():
-            trigger = scheduler.triggers.get(name, run_id)
-            if chain.shared is not None and trigger is not None and trigger.kind is Trigger.PARENT:
-                found.append((name, run_id))
-    return sorted(found)
+def needs_turn(scheduler: SchedulerState, job: Job) -> bool:
+    """Return whether the job's queued run has to pass the fair queue. Concurrency groups limit their runs anyway."""
+    if scheduler.queue.run_groups(job):
+        return False
+    return scheduler.load.since > 0 or scheduler.admit(job) is not Admission.ADMITTED
 
 
-def list_overlapping(scheduler: SchedulerState, job: Job, run: Execution | None) -> list[Execution]:
-    """Return the executions of the job's runs in flight, and those of the runs that keep its chain busy."""
-    others = (scheduler.runs.get(key) for key in find_chain_runs(scheduler, job, run) if key[0] != job.name)
-    steps = (execution for other in others if other is not None for execution in other.executions.values())
-    return [*scheduler.runs.executions_in_flight(job.name), *steps]
-
-
-def find_wait(scheduler: SchedulerState, job: Job, *, new: bool, run: Execution | None = None) -> WhyNot | None:
+def find_wait(scheduler: SchedulerState, job: Job, *, new: bool) -> WhyNot | None:
     """Return what keeps a run of the job from starting now, apart from missing nodes. The run is either the oldest in
     the queue, or `new`, and then must not overtake queued ones."""
     queue = scheduler.queue
@@ -87,8 +67,6 @@ def find_wait(scheduler: SchedulerState, job: Job, *, new: bool, run: Execution 
         return WhyNot(reason, ReasonDetails(ahead=first.run_id))
     if job.concurrency is not Concurrency.ALLOW and (run_ids := scheduler.runs.in_flight.get(job.name)):
         return WhyNot(Reason.OVERLAP, ReasonDetails(in_flight=min(run_ids)))
-    if busy := find_chain_runs(scheduler, job, run):
-        return WhyNot(Reason.OVERLAP, ReasonDetails(step=busy[0][0]))
     for trial in scheduler.runs.trials:
         if job.concurrency is not Concurrency.ALLOW and is_trial_of(trial, job.name):
             return WhyNot(Reason.OVERLAP, "a trial run of the job is in progress")
@@ -128,12 +106,10 @@ def find_queue_refusal(
             max_queued = max(max_queued, MAX_QUEUED_TRIGGERS)
     match job.concurrency:
         case Concurrency.FORBID if (
-            not queued and trigger in AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job, run)
+            not queued and trigger in AUTOMATIC_TRIGGERS and not _has_current_run(scheduler, job)
         ):
             return None  # A backfill or a rerun must not cause a current run to be skipped.
-        case Concurrency.FORBID if (
-            queued or job.name in scheduler.runs.in_flight or find_chain_runs(scheduler, job, run)
-        ):
+        case Concurrency.FORBID if queued or job.name in scheduler.runs.in_flight:
             return overlap
         case Concurrency.QUEUE_ONE if queued:
             return overlap
@@ -147,12 +123,9 @@ def find_queue_refusal(
             return None
 
 
-def _has_current_run(scheduler: SchedulerState, job: Job, run: Execution) -> bool:
-    """Return whether the job or its chain has a run in flight that belongs to no backfill and no rerun."""
-    triggers = (scheduler.triggers.get(*key) for key in find_chain_runs(scheduler, job, run))
-    if any(trigger and trigger.chain and not trigger.chain.past_time for trigger in triggers):
-        return True
-    return not all(execution.is_for_past for execution in list_overlapping(scheduler, job, run))
+def _has_current_run(scheduler: SchedulerState, job: Job) -> bool:
+    """Return whether the job has a run in flight that belongs to no backfill and no rerun."""
+    return not all(execution.is_for_past for execution in scheduler.runs.executions_in_flight(job.name))
 
 
 def find_turn_deadline(scheduler: SchedulerState, job: Job, run: Execution) -> TimeNs:
@@ -164,7 +137,7 @@ def find_turn_deadline(scheduler: SchedulerState, job: Job, run: Execution) -> T
     may_catch_up = job.catchup.policy is CatchupPolicy.ALL and run.trigger in AUTOMATIC_TRIGGERS
     if not may_catch_up or len(queued) >= MAX_FIRES_AWAITING_NODE:
         return 0
-    ahead = [*list_overlapping(scheduler, job, run), *filter(None, [next_queued_run(scheduler, job)])]
+    ahead = [*scheduler.runs.executions_in_flight(job.name), *filter(None, [next_queued_run(scheduler, job)])]
     end = min(run.fire + start_window(scheduler, job, run), END_OF_SCHEDULES_NS)
     if run.lateness and not any(_was_running(scheduler, other, run.chain_time) for other in ahead):
         return end
@@ -174,7 +147,8 @@ def find_turn_deadline(scheduler: SchedulerState, job: Job, run: Execution) -> T
 def _was_running(scheduler: SchedulerState, execution: Execution, time: TimeNs) -> bool:
     """Return whether it is sure to have been in flight since before this time. An absent node may have its result."""
     has_begun = execution.attempt and execution.released_at < time
-    return bool(has_begun) and not execution.state.is_final and execution.node in scheduler.nodes.spools
+    is_known = execution.steps is not None or execution.node in scheduler.nodes.spools
+    return bool(has_begun) and not execution.state.is_final and is_known
 
 
 def _lateness(run: Execution, now: TimeNs) -> DurationNs:

@@ -6,8 +6,7 @@ from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
-from dkronpy.core.model.chain_index import NeededApproval
-from dkronpy.core.model.job import Job
+from dkronpy.core.model.job import ApprovalPolicy, Job
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.execution import (
     USER_TRIGGERS,
@@ -23,10 +22,9 @@ from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.batch import Batch, Decision, PendingDispatch
-from dkronpy.core.planner.chains.conditions import find_unmet_condition
+from dkronpy.core.planner.chains.chain_run import begin_record
 from dkronpy.core.planner.chains.sharing import without_private_data
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, give_up_waiting
-from dkronpy.core.planner.results.dependents import remember_dependents
 from dkronpy.core.planner.results.endings import count_missed, replace_execution
 from dkronpy.core.planner.results.external_runs import decide_external_fire, is_reported
 from dkronpy.core.planner.run import Run
@@ -36,7 +34,13 @@ from dkronpy.core.planner.starting.chain_variables import (
     build_parents_file,
     has_parent_files,
 )
-from dkronpy.core.planner.starting.concurrency import find_queue_refusal, find_turn_deadline, find_wait
+from dkronpy.core.planner.starting.concurrency import (
+    BUSY_NODES,
+    find_queue_refusal,
+    find_turn_deadline,
+    find_wait,
+    needs_turn,
+)
 from dkronpy.core.planner.starting.gate import GateAnswer, ask_gate, is_outcome_unknown
 from dkronpy.core.planner.starting.local_dates import build_date_env, complete_env
 from dkronpy.core.planner.starting.run_variables import build_automatic_env
@@ -77,8 +81,9 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
     )
     if job.parameters:
         template = replace(template, env=complete_env(scheduler, job, template))
-    if template.follows_step and decision.reason is not Reason.CANCELLED and (unmet := _unmet_condition(job, template)):
-        _skip(scheduler, batch, template, unmet)
+    if job.chain and not template.follows_step and decision.reason is None:
+        fix = f"apply the file of the chain {job.chain} again, because its last apply was not finished"
+        _skip(scheduler, batch, template, WhyNot(Reason.NO_TARGET, fix))
     elif job.shadow and decision.reason is not Reason.CANCELLED:
         _skip(scheduler, batch, template, _shadow_outcome(scheduler, job, template, decision.reason))
     elif job.is_external:
@@ -97,8 +102,8 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
         detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
         _skip(scheduler, batch, template, WhyNot(Reason.OVERLAP, detail))
-    elif (job.approval or job.chain) and (needed := scheduler.chains.find_approval(job, template)):
-        _ask_for_approval(scheduler, batch, job, template, needed)
+    elif job.approval is not None:
+        _ask_for_approval(scheduler, batch, job, template, job.approval)
     elif job.handover is not None and job.handover.elsewhere:
         _start_during_cutover(scheduler, batch, job, template, job.handover.elsewhere, refusal)
     elif refusal is not None:
@@ -107,19 +112,15 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
         _start_or_queue(scheduler, batch, job, template, now)
 
 
-def _unmet_condition(job: Job, run: Execution) -> WhyNot | None:
-    unmet = run.origin and run.shared and find_unmet_condition(job, run.origin.parents, run.shared)
-    return WhyNot(*unmet) if unmet else None
-
-
 def _ask_for_approval(
-    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, needed: NeededApproval
+    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, needed: ApprovalPolicy
 ) -> None:
     waiting = len(scheduler.queue.unapproved.get(job.name, ()))
     if waiting >= job.queue_limit and not template.is_for_past:
         _skip(scheduler, batch, template, WhyNot(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
         return
-    run = replace(template, approval=RunApproval(needed.revision))
+    live = (scheduler.known_job(job.name) or job).approval or needed  # A pinned step may name another role.
+    run = replace(template, approval=RunApproval(job.revision, roles=tuple(dict.fromkeys((needed.role, live.role)))))
     run = WhyNot(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=scheduler.now + needed.timeout)
     add_run(scheduler, batch, [run])
     scheduler.observer.on_awaiting_approval(run)
@@ -139,7 +140,7 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
     trigger = template.trigger
     nodes, missing = find_nodes(scheduler, job, template)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
-    why_not = find_wait(scheduler, job, new=trigger is not Trigger.BACKFILL, run=template)
+    why_not = find_wait(scheduler, job, new=trigger is not Trigger.BACKFILL)
     refusal = None
     if why_not is not None and not template.is_for_past:  # No later run makes up for one of those, so they all wait.
         refusal = find_queue_refusal(scheduler, job, why_not, template, no_node=no_node)
@@ -162,10 +163,12 @@ def _start_or_queue(scheduler: SchedulerState, batch: Batch, job: Job, template:
         add_run(scheduler, batch, [waiting])
     elif why_not is not None:
         if why_not.reason is Reason.NO_TARGET:  # The node is back. Passing this on would lift `queue_limit` for good.
-            why_not = find_wait(scheduler, job, new=False, run=template) or why_not
+            why_not = find_wait(scheduler, job, new=False) or why_not
         add_run(scheduler, batch, [why_not.apply_to(template, ExecutionState.QUEUED)])
     elif missing is not None:
         _skip(scheduler, batch, template, missing)
+    elif job.chain and needs_turn(scheduler, job):  # Any other run has had its turn in the fair queue.
+        add_run(scheduler, batch, [BUSY_NODES.apply_to(template, ExecutionState.QUEUED)])
     else:
         absent = missing_nodes.find_absent_nodes(scheduler, job, template, nodes)
         launch_run(scheduler, batch, job, template, nodes, absent)
@@ -223,6 +226,9 @@ def launch_run(
     scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, nodes: list[str], absent: Sequence[str] = ()
 ) -> None:
     """Dispatch a run to the nodes. The executions of the `absent` ones stay unsent."""
+    if job.steps:
+        _begin_chain(scheduler, batch, job, template)
+        return
     concurrency_group = scheduler.queue.find_free_group(scheduler.queue.run_groups(job)) or ""
     limits = missing_nodes.slot_limits(scheduler, job, template, len(nodes) + len(absent))
     work = digest_work(job, scheduler.state(job.name), template) if len(nodes) + len(absent) > 1 else 0
@@ -261,6 +267,26 @@ def launch_run(
             scheduler.inbox.resend[execution.key] = None
 
 
+def _begin_chain(scheduler: SchedulerState, batch: Batch, job: Job, template: Execution) -> None:
+    """A late fire comes with the definition of its time, but gets the newest steps. `steps.py` starts those."""
+    newest = scheduler.current(job.name) or job
+    run = replace(
+        template,
+        attempt=1,
+        state=ExecutionState.RUNNING,
+        started=scheduler.now,
+        reason="",
+        not_before=scheduler.now if template.is_waiting else 0,
+        waited_for=template.reason,
+        error="",
+        obstacle=None if template.is_waiting else template.obstacle,
+        epoch=scheduler.epoch,
+        steps=begin_record(newest if newest.steps else job, template),
+    )
+    add_run(scheduler, batch, [run])
+    batch.decided.append(run)
+
+
 def _skip(scheduler: SchedulerState, batch: Batch, template: Execution, why_not: WhyNot) -> None:
     is_missed = why_not.reason in TOO_LATE_REASONS or why_not.reason is Reason.UNKNOWN_OUTCOME
     state = ExecutionState.MISSED if is_missed else ExecutionState.SKIPPED
@@ -276,8 +302,6 @@ def record_without_running(scheduler: SchedulerState, batch: Batch, result: Exec
     add_run(scheduler, batch, [result])
     batch.decided.append(result)
     batch.results.append((result, None))
-    if result.follows_step and (step := scheduler.job_of(result)) is not None:
-        remember_dependents(scheduler, scheduler.runs[result.job, result.run_id], step)
     if result.counts_as_missed:
         count_missed(scheduler, batch, result)
         return
@@ -308,7 +332,7 @@ def dispatch_execution(scheduler: SchedulerState, batch: Batch, job: Job, execut
         archives = list_parent_archives(execution)
     elif work.executor == "shell" and (job.parents or (execution.origin and execution.origin.parents)):
         chain_env[PARENT_FILES_VARIABLE] = NO_FILES_PATH
-    execution = without_private_data(execution, job)
+    execution = without_private_data(scheduler.chain_runs.with_earlier_data(execution), job)
     if needs_variables(work.executor, work.executor_config):
         chain_env |= build_chain_env(execution, work.executor)
     message = Dispatch(

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.parameter import describe_outdated_values
+from dkronpy.core.model.runs.chain_record import ChainStep
 from dkronpy.core.model.runs.execution import (
     AUTOMATIC_TRIGGERS,
     Execution,
@@ -19,6 +20,7 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.model.runs.trial import is_trial
+from dkronpy.core.planner.chains.chain_run import ChainRun
 from dkronpy.core.planner.missing_nodes import is_dispatch_expired, start_window, unsent_deadline
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
@@ -51,6 +53,8 @@ class Start(Enum):
     def of(cls, run: Execution) -> Start:
         if run.trigger is Trigger.BACKFILL:
             return cls.BACKFILL
+        if run.origin is not None and (shared := run.shared) is not None and shared.is_requested:
+            return cls.REQUEST
         if not (run.trigger in AUTOMATIC_TRIGGERS or run.is_planned):
             return cls.TRIAL if is_trial(run.job) else cls.REQUEST
         if run.is_for_past:
@@ -111,6 +115,25 @@ def is_outcome_unknown(scheduler: SchedulerState, job: Job, due: TimeNs) -> bool
     return max(due, job.created) <= scheduler.cursor.restored
 
 
+def find_stop(scheduler: SchedulerState, chain: ChainRun) -> str:
+    """Return the `Reason` why the run of a chain starts no further steps, or "" if it goes on."""
+    head = chain.head.first
+    if chain.record.stop not in ("", Reason.CANCELLED):
+        return chain.record.stop
+    began = head.started or 0
+    is_restored = began <= scheduler.cursor.restored or scheduler.is_from_trial_restore(began)
+    if is_restored or chain.is_recalled:
+        return Reason.UNKNOWN_OUTCOME
+    if (job := scheduler.job_of(head)) is None or _newest(scheduler, job, head) is None:
+        return Reason.DELETED
+    return Reason.CANCELLED if head.key in scheduler.kills else chain.record.stop
+
+
+def is_stopped(step: ChainStep, stop: str) -> bool:
+    """A kill spares the handlers."""
+    return bool(stop) and not (step.on and stop == Reason.CANCELLED)
+
+
 def _newest(scheduler: SchedulerState, job: Job, run: Execution) -> Job | None:
     """Return the definition that applies now, or None if the job is gone. A late fire comes with that of its time."""
     if not scheduler.has_unadopted_edit(run.job):
@@ -126,6 +149,13 @@ def _deleted(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | No
     return WhyNot(Reason.DELETED) if _newest(scheduler, job, run) is None else None
 
 
+def _chain_stopped(scheduler: SchedulerState, _job: Job, run: Execution) -> WhyNot | None:
+    if run.origin is None or (chain := scheduler.chain_runs.of_step(run)) is None:
+        return None
+    stop = find_stop(scheduler, chain)
+    return WhyNot(Reason(stop)) if is_stopped(chain.steps[chain.positions[run.job]], stop) else None
+
+
 def _disabled(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     is_disabled = (_newest(scheduler, job, run) or job).disabled and job.name not in scheduler.suspended_jobs
     return WhyNot(Reason.DISABLED) if is_disabled else None
@@ -137,16 +167,11 @@ def _already_succeeded(scheduler: SchedulerState, job: Job, run: Execution) -> W
     return None
 
 
-def _approval_void(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
-    if run.follows_step and run.shared is not None and 0 < run.shared.approved < job.revision:
-        return WhyNot(Reason.JOB_CHANGED)
+def _approval_void(job: Job, run: Execution) -> WhyNot | None:
     is_new = not (run.attempt or run.is_waiting)  # It has yet to ask.
-    if is_new or not (job.approval or job.chain or run.approval):
+    if is_new or not (job.approval or run.approval):
         return None
-    needed = scheduler.chains.find_approval(job, run)
-    if needed is None or run.approval is None:
-        return WhyNot(Reason.JOB_CHANGED) if needed or run.approval else None
-    is_approved = run.approval.at and run.approval.revision == needed.revision
+    is_approved = run.approval is not None and run.approval.at and run.approval.revision == job.revision
     return None if is_approved else WhyNot(Reason.JOB_CHANGED)
 
 
@@ -161,11 +186,12 @@ def _lacks_approval(scheduler: SchedulerState, job: Job, run: Execution) -> WhyN
     newest = _newest(scheduler, job, run) or job
     if newest.approval is not None and job.approval is None:
         return WhyNot(Reason.JOB_CHANGED)
-    return _approval_void(scheduler, newest, run)
+    return _approval_void(newest, run)
 
 
-def _needs_approval(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
-    if any(each and scheduler.chains.find_approval(each, run) for each in (job, scheduler.current(job.name))):
+def _needs_approval(scheduler: SchedulerState, job: Job, _run: Execution) -> WhyNot | None:
+    jobs = [*filter(None, (job, scheduler.current(job.name)))]
+    if any(each and each.approval for each in (*jobs, *map(scheduler.head_of, jobs))):
         return WhyNot(Reason.CANCELLED, "the job needs approval, for which a trial can't wait: save it and run it")
     return None
 
@@ -175,7 +201,9 @@ def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot
         return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=outdated))
     has_parents = job.parents or (run.origin is not None and run.origin.parents)
     gets_data = run.origin is not None or is_trial(run.job)
-    if has_parents and gets_data and (missing := describe_missing_data(run, job, scheduler.env)):
+    if not (has_parents and gets_data) or job.steps:  # The first step of a chain asks for itself.
+        return None
+    if missing := describe_missing_data(scheduler.chain_runs.with_earlier_data(run), job, scheduler.env):
         return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=missing))
     return None
 
@@ -216,7 +244,7 @@ def _paused(scheduler: SchedulerState, _job: Job, _run: Execution) -> WhyNot | N
 
 def _excluded(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     exclusion = scheduler.exclusions.find(_newest(scheduler, job, run) or job, scheduler.now)
-    return None if exclusion is None else WhyNot(Reason.EXCLUDED, exclusion.obstacle)
+    return None if exclusion is None or job.is_handler else WhyNot(Reason.EXCLUDED, exclusion.obstacle)
 
 
 class _Rule(NamedTuple):
@@ -230,6 +258,7 @@ _WITH_WINDOW: Final = (Start.AUTOMATIC, Start.RETRY)
 """Other starts wait without a limit, because no later run makes up for them."""
 RULES: Final = (
     _Rule(_deleted, ExecutionState.SKIPPED),
+    _Rule(_chain_stopped, ExecutionState.SKIPPED),
     _Rule(_disabled, ExecutionState.SKIPPED, (Start.AUTOMATIC, Start.PAST_STEP)),
     _Rule(_already_succeeded, ExecutionState.SKIPPED, (Start.AUTOMATIC,)),
     _Rule(_not_in_charge, ExecutionState.SKIPPED, (Start.TRIAL,)),

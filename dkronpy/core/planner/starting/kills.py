@@ -47,6 +47,8 @@ def apply_kills(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
             cancelled = replace(execution, ended_by=scheduler.kills.pop(key))
             skip_queued_run(scheduler, batch, cancelled, WhyNot(Reason.CANCELLED), now)
             batch.handled_requests.add(("kills", key))
+        elif execution.steps is not None:
+            scheduler.chain_runs.to_advance[key.run_key] = None
         elif execution.state is ExecutionState.QUEUED or execution.is_unsent:
             endings.end_execution(scheduler, batch, killed_before_start(execution, now), now)
         else:

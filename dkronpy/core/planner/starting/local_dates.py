@@ -39,10 +39,10 @@ def build_date_env(scheduler: KnownJobs, job: Job, execution: Execution) -> dict
     if not (job.parameters or needs_variables(job.executor, job.executor_config)):
         return {}
     first, timezone, seen = job, "", set[str]()
-    while first.parents and first.name not in seen:  # While edits reverse a chain, the parents may form a loop.
+    while (first.chain or first.parents) and first.name not in seen:  # While edits reverse them, parents form a loop.
         seen.add(first.name)
-        timezone = timezone or first.timezone
-        first = scheduler.known_job(first.parents[0]) or first
+        timezone = timezone or (first.timezone if first.parents else "")
+        first = scheduler.known_job(first.chain or first.parents[0]) or first
     first = with_own_zone(first, execution.chain_time)
     zone, time = _find_nominal_time(first, scheduler.schedule(first), execution.chain_time)
     chain_date = _format_date(zone, time)

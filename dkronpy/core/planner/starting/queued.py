@@ -15,15 +15,13 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.planner import missing_nodes
-from dkronpy.core.planner.admission.control import Admission
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
-from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.endings import replace_execution
 from dkronpy.core.planner.results.external_runs import mark_unreported
 from dkronpy.core.planner.scheduler_state import SchedulerState
-from dkronpy.core.planner.starting.concurrency import find_wait, list_overlapping, next_queued_run
+from dkronpy.core.planner.starting.concurrency import BUSY_NODES, find_wait, needs_turn, next_queued_run
 from dkronpy.core.planner.starting.decisions import launch_run, record_without_running
 from dkronpy.core.planner.starting.gate import GateAnswer, Start, ask_gate, find_reopening
 from dkronpy.core.planner.timing.fires import ON_TIME_TOLERANCE_NS, split_span
@@ -36,7 +34,6 @@ NEWEST_ONLY_POLICIES = {*FORCE_KILL_BY_POLICY, Concurrency.QUEUE_NEWEST}
 """Policies by which a new run replaces a queued one."""
 _SKIPPING_POLICIES = {Concurrency.FORBID, Concurrency.QUEUE_ONE, Concurrency.QUEUE_NEWEST}
 """Policies by which several runs only wait while the job catches up."""
-_BUSY_NODES = WhyNot(Reason.NO_TARGET, ReasonDetails(behind=Bottleneck.NODES))
 
 
 def start_queued(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
@@ -178,6 +175,7 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
         return False
     if placeholder.key in scheduler.kills:  # This batch had no room to cancel it.
         return False
+    job = scheduler.job_of(placeholder) or job
     if (refusal := ask_gate(scheduler, job, placeholder) or _find_newer_fire(scheduler, job, placeholder)) is not None:
         if refusal.state.is_final:
             record_without_running(scheduler, batch, refusal.apply_to(placeholder, now))
@@ -185,15 +183,15 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
             replace_execution(scheduler, batch, refusal.apply_to(placeholder, now))
             scheduler.queue.set_deadline(job.name, placeholder.run_id, refusal.deadline)
         return True
-    if find_wait(scheduler, job, new=False, run=placeholder) is not None:
+    if find_wait(scheduler, job, new=False) is not None:
         if job.concurrency in FORCE_KILL_BY_POLICY and _current_runs(scheduler, job.name):
-            _kill_in_flight(scheduler, job, placeholder)
+            _kill_in_flight(scheduler, job)
         return False
     nodes, missing = find_nodes(scheduler, job, placeholder)
     if missing is None:
-        if not has_turn and _needs_turn(scheduler, job):
+        if not has_turn and needs_turn(scheduler, job):
             if placeholder.reason == Reason.NO_TARGET:
-                _keep_waiting(scheduler, batch, placeholder, _BUSY_NODES, placeholder.deadline)
+                _keep_waiting(scheduler, batch, placeholder, BUSY_NODES, placeholder.deadline)
             scheduler.queue.set_aside(job.name)
             scheduler.enqueue(Ticket(job.name, Work.QUEUED_RUN, job.name))
             return False
@@ -216,7 +214,7 @@ def _start_oldest(scheduler: SchedulerState, batch: Batch, job: Job, now: TimeNs
     if not (missing.absent_nodes or job.wait_for_target) and missing_nodes.required_nodes(scheduler, job, placeholder):
         record_without_running(scheduler, batch, give_up_waiting(placeholder, job, missing, now))  # They won't return.
         return True
-    if placeholder.obstacle == _BUSY_NODES.detail or placeholder.takes_turn:  # The node has left meanwhile.
+    if placeholder.obstacle == BUSY_NODES.detail or placeholder.takes_turn:  # The node has left meanwhile.
         _keep_waiting(scheduler, batch, placeholder, missing, placeholder.deadline)
     scheduler.queue.set_aside(job.name)
     return False
@@ -238,19 +236,11 @@ def _keep_waiting(scheduler: SchedulerState, batch: Batch, run: Execution, why_n
         replace_execution(scheduler, batch, waiting)
 
 
-def _needs_turn(scheduler: SchedulerState, job: Job) -> bool:
-    """Return whether the job's queued run has to pass the fair queue. Concurrency groups limit their runs anyway."""
-    if scheduler.queue.run_groups(job):
-        return False
-    return scheduler.load.since > 0 or scheduler.admit(job) is not Admission.ADMITTED
-
-
-def _kill_in_flight(scheduler: SchedulerState, job: Job, newer: Execution) -> None:
+def _kill_in_flight(scheduler: SchedulerState, job: Job) -> None:
     """Make way for a newer run. While that has no node, as during a drain, executions on connected nodes go on."""
     _, missing = find_nodes(scheduler, job)
-    handlers = {name for name, step in scheduler.chains.steps_of(job).items() if step.is_handler and name != job.name}
-    for execution in list_overlapping(scheduler, job, newer):
-        if execution.job in handlers or (missing is not None and execution.node in scheduler.nodes.spools):
+    for execution in [*scheduler.runs.executions_in_flight(job.name)]:
+        if missing is not None and execution.node in scheduler.nodes.spools:
             continue
         # Another backfill can make up for a backfill's own run, but not for a later step or a rerun.
         if not execution.state.is_final and (execution.trigger is Trigger.BACKFILL or not execution.is_for_past):
@@ -310,7 +300,7 @@ def _expire(scheduler: SchedulerState, batch: Batch, run: Execution, now: TimeNs
         return
     # A node has appeared in time, so the run only waits for other runs.
     has_ticket = Ticket(job.name, Work.QUEUED_RUN, job.name) in scheduler.fair_queue
-    why_not = _BUSY_NODES if could_start and has_ticket else WhyNot(Reason.OVERLAP)
+    why_not = BUSY_NODES if could_start and has_ticket else WhyNot(Reason.OVERLAP)
     replace_execution(scheduler, batch, why_not.apply_to(run, ExecutionState.QUEUED))
     scheduler.queue.check_again(job.name)
 

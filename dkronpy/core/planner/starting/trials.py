@@ -45,7 +45,7 @@ def _start(scheduler: SchedulerState, batch: Batch, job: Job, name: str, run_id:
         absent = find_absent_nodes(scheduler, job, template, nodes)
         no_node = None if absent else no_node  # After a failover, the nodes need a moment to connect.
     if (answer := ask_gate(scheduler, job, template)) is None:
-        if (why_not := no_node or find_wait(scheduler, job, new=False, run=template)) is None:
+        if (why_not := no_node or find_wait(scheduler, job, new=False)) is None:
             launch_run(scheduler, batch, job, template, nodes, absent)
             return
         answer = GateAnswer(ExecutionState.SKIPPED, why_not)

@@ -16,6 +16,7 @@ from dkronpy.core.planner.admission.fair_queue import Ticket
 from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Decision
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes
 from dkronpy.core.planner.scheduler_state import SchedulerState
+from dkronpy.core.planner.starting.chain_triggers import as_chain_trigger, end_earlier_try
 from dkronpy.core.planner.starting.concurrency import next_queued_run
 from dkronpy.core.planner.starting.decisions import apply_decision
 from dkronpy.core.planner.state.trigger_table import TriggerLine
@@ -99,8 +100,12 @@ def _consume_trigger(
     job = scheduler.jobs.get(name)
     if job is None or record.since < job.created:
         return  # The job was deleted with its history.
+    if cancelled_by is None and (head := scheduler.head_of(job)) is not None:
+        job, record, run_id = head, as_chain_trigger(job, record), scheduler.unused_run_id(head.name, run_id)
     decision = Decision(job, record.at, record.kind, run_id=run_id, env=record.env, origin=record.origin)
     reason = _skip_reason(scheduler, job, record, now) if cancelled_by is None else Reason.CANCELLED
+    if reason is None and not end_earlier_try(scheduler, batch, job.name, record):
+        reason = Reason.OVERLAP
     apply_decision(scheduler, batch, replace(decision, reason=reason, cancelled_by=cancelled_by or ""), now)
 
 
@@ -112,12 +117,10 @@ def _skip_reason(scheduler: SchedulerState, job: Job, record: TriggerRecord, now
     # A step after a backfill or a rerun is judged by the time that it works for, and waits for the end of a pause.
     past_time = 0 if record.chain is None else record.chain.past_time
     at = past_time or record.at
-    # The gate holds the rest of a chain back instead. A step's own calendars still say on which days it is left out.
-    is_held_instead = not past_time and record.chain is not None and record.chain.shared is not None
-    if not (past_time or is_held_instead) and scheduler.pause is not None and scheduler.pause.covers(at):
+    if not past_time and scheduler.pause is not None and scheduler.pause.covers(at):
         return Reason.PAUSED
     find_exclusion = scheduler.exclusions.find_for_past if past_time else scheduler.exclusions.find
-    if find_exclusion(job, at) is not None and (job.calendars or job.blackouts or not is_held_instead):
+    if find_exclusion(job, at) is not None:
         return Reason.EXCLUDED
     if job.disabled or not job.is_in_period(at):
         return Reason.DISABLED

@@ -11,7 +11,16 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import RunPart, RunRecord, TriggerRecord
-from dkronpy.core.model.runs.execution import ChainContext, Execution, ParentRun, SharedContext, TriggerOrigin
+from dkronpy.core.model.runs.chain_record import ChainStep
+from dkronpy.core.model.runs.execution import (
+    ChainContext,
+    ChainStart,
+    Execution,
+    ParentRun,
+    SharedContext,
+    TriggerOrigin,
+)
+from dkronpy.core.model.runs.node_results import Archive, NodeResult
 from dkronpy.core.schedule.parser import depends_on_job
 from dkronpy.core.values.units import TimeNs
 
@@ -56,6 +65,10 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             is_hashed = job.spread or any(depends_on_job(text, job.hash) for text in schedules)
             hash_id = job.hash_id or (self.old if is_hashed else "")
             return replace(job, name=self.new, hash_id="" if hash_id == self.new else hash_id)
+        if self.old in job.steps:
+            job = replace(job, steps=self.names(job.steps), version=self._steps(job.version))
+        if job.chain == self.old or self.old in job.undoes:
+            job = replace(job, chain=self.name(job.chain), undoes=self.names(job.undoes))
         if self.old not in job.parents and self.old not in job.private_parents:
             return job
         if job.depends_on is not None:
@@ -91,7 +104,18 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def execution(self, execution: Execution) -> Execution:
         origin = execution.origin and self.trigger(execution.origin)
-        return replace(execution, job=self.name(execution.job), origin=origin)
+        if (record := execution.steps) is not None:
+            record = replace(record, steps=self._steps(record.steps), results=self._results(record.results))
+        return replace(execution, job=self.name(execution.job), origin=origin, steps=record)
+
+    def _steps(self, steps: Iterable[ChainStep]) -> tuple[ChainStep, ...]:
+        return tuple(replace(step, job=self.name(step.job)) for step in steps)
+
+    def _results(self, results: Iterable[NodeResult]) -> tuple[NodeResult, ...]:
+        return tuple(replace(each, archive=each.archive and self._archive(each.archive)) for each in results)
+
+    def _archive(self, archive: Archive) -> Archive:
+        return replace(archive, job=self.name(archive.job))
 
     def trigger[Trigger: (TriggerRecord, TriggerOrigin)](self, trigger: Trigger) -> Trigger:
         if not trigger.parents and trigger.chain is None:
@@ -105,7 +129,10 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return replace(trigger, by=by, parents=self._parent_runs(trigger.parents), chain=chain)
 
     def _parent_runs(self, runs: Iterable[ParentRun]) -> tuple[ParentRun, ...]:
-        return tuple(replace(run, job=self.name(run.job), chain=self._chain(run.chain)) for run in runs)
+        return tuple(
+            replace(run, job=self.name(run.job), chain=self._chain(run.chain), files=(*map(self._archive, run.files),))
+            for run in runs
+        )
 
     def _chain(self, chain: ChainContext) -> ChainContext:
         renamed = replace(
@@ -115,12 +142,19 @@ class Rename(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             backfill=self.name(chain.backfill),
             side_runs=self._parent_runs(chain.side_runs),
             shared=chain.shared and self._shared(chain.shared),
+            start=chain.start and self._start(chain.start),
         )
         return chain if renamed == chain else renamed  # Only the default object itself is left out of the JSON.
+
+    def _start(self, start: ChainStart) -> ChainStart:
+        first, named = self.names((start.first, start.named))
+        nodes = {self.name(job): choice for job, choice in start.nodes.items()}
+        return replace(start, first=first, named=named, kept=self._parent_runs(start.kept), nodes=nodes)
 
     def _shared(self, shared: SharedContext) -> SharedContext:
         return replace(
             shared,
+            chain=self.name(shared.chain),
             data={self.name(job): data for job, data in shared.data.items()},
             files=tuple((self.name(job), archive) for job, archive in shared.files),
             failed=self.name(shared.failed),

@@ -127,10 +127,10 @@ class RunTable(dict[tuple[str, int], Run]):
             yield from self[job, run_id].executions.values()
 
     def dispatched(self) -> Iterator[Execution]:
-        """Yield the unfinished executions that a node has or should have. Runs that another scheduler started are left
-        out, even if their host is a node."""
+        """Yield the unfinished executions that a node has or should have. Those of chains are left out, and so are
+        runs that another scheduler started, even if their host is a node."""
         states = ExecutionState.DISPATCHED, ExecutionState.RUNNING
         for job in self.in_flight:
             for execution in self.executions_in_flight(job):
-                if execution.state in states and not execution.reported:
+                if execution.state in states and execution.node and not execution.reported:
                     yield execution

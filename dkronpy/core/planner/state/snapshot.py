@@ -45,5 +45,7 @@ class SchedulerSnapshot(msgspec.Struct, frozen=True):
     run_parts: Collection[ExecutionKey] = ()
     """The keys of the `RunPart`s. The `executions` already include what they say."""
     roster: Mapping[str, KnownNode] = {}
+    former_steps: Mapping[tuple[str, int], Job] = {}
+    """The replaced definitions of steps that are still needed, by job and stamp."""
     reports_sent: frozenset[ExecutionKey] = frozenset()
     """Executions whose reports (mails, webhooks) were delivered or given up."""

@@ -63,7 +63,7 @@ class JobPast:
     exclusions: Exclusions
     is_decided: Callable[[TimeNs], bool]
     later_steps: Iterable[Execution] = ()
-    """The executions of the other steps, if the job begins a chain."""
+    """For a chain, the executions of its later steps from before it had runs of its own."""
 
 
 def select_fires(job: Job, start: TimeNs, end: TimeNs, policy: BackfillPolicy, past: JobPast) -> BackfillSelection:

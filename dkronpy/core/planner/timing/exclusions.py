@@ -67,6 +67,10 @@ class Exclusions:
         """Return these calendars with some added or replaced. A calendar whose record is None is removed."""
         return Exclusions({name: record for name, record in {**self.records, **changed}.items() if record is not None})
 
+    def named_by(self, job: Job) -> Exclusions:
+        """Return only the calendars that the job names."""
+        return Exclusions({name: self.records[name] for name in job.calendars if name in self.records})
+
     def calendar_names(self, job: Job) -> tuple[str, ...]:
         """Return the calendars that the job names, and those that apply or once applied to every job."""
         return (*job.calendars, *(name for name in self._global_calendars if name not in job.calendars))

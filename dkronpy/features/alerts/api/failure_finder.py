@@ -9,12 +9,12 @@ from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.schemas import ToldReceiverSchema, ToldSchema
 from dkronpy.api.base.visibility import Visibility
 from dkronpy.api.jobs.audit_log import first_id_at, read_audit_events
-from dkronpy.api.runs.explain_records import due_time, group_by_run
+from dkronpy.api.runs.explain_records import due_time
 from dkronpy.core.model.auth.audit import ObjectKind
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.outage import Outage
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
-from dkronpy.core.planner.run import Run
+from dkronpy.core.planner.run import Run, group_by_run
 from dkronpy.core.schedule.wording import TimeFormatter
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, TimeNs

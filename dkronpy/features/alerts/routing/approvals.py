@@ -1,5 +1,6 @@
 """Tells a job's channels that one of its runs waits for approval."""
 
+from dkronpy.core.model.auth.chain_rights import list_approving_roles
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.features.alerts.model.notification import ApprovalRequest, NotificationSubject
@@ -13,7 +14,7 @@ def announce_request(alerts: AlertState, run: Execution) -> None:
     scheduler = alerts.scheduler
     outbox = alerts.outbox
     job = scheduler.current(run.job)
-    if job is None or (needed := scheduler.chains.find_approval(job, run)) is None:
+    if job is None or not (roles := list_approving_roles(job, run)):
         return
     subject = NotificationSubject(
         job.name,
@@ -21,7 +22,7 @@ def announce_request(alerts: AlertState, run: Execution) -> None:
         urgent=scheduler.is_urgent(job),
         owner=job.owner,
         team=alerts.team_of(job.name, job),
-        request=ApprovalRequest(" and ".join(needed.roles), run.deadline),
+        request=ApprovalRequest(" and ".join(roles), run.deadline),
     )
     for channel in outbox.channel_index.recipients(job):
         receiver = receiver_of(job, channel)

@@ -76,7 +76,7 @@ def identify_work(scheduler: SchedulerState, job: Job, run: Execution) -> RunWor
 
 def _source_of_values(scheduler: SchedulerState, job: Job) -> Job:
     """Return the job that has the parameters and schedules from which this job's runs get their values."""
-    return (job.chain and scheduler.chains.first_step(job.chain)) or job
+    return (job.chain and scheduler.head_of(job)) or job
 
 
 def _without(defaults: Mapping[str, str], env: Mapping[str, str]) -> dict[str, str]:

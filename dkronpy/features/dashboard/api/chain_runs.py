@@ -1,6 +1,6 @@
 """GET /v1/chain-runs: the history of stored chains, with one outcome for each run."""
 
-from collections.abc import Container
+from collections.abc import AsyncIterator, Callable
 from typing import Annotated, Final
 
 import msgspec
@@ -9,9 +9,21 @@ from aiohttp.web import Request
 from dkronpy.api.base.query import JobNames, QueryTime, integer, with_default
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.base.schemas import RunId, Timestamp, time_or_null
-from dkronpy.api.runs.related_runs import RelatedRunReader
+from dkronpy.api.runs.chain_tries import ChainTryReader
+from dkronpy.api.runs.former_chain_runs import read_former_try
+from dkronpy.api.runs.related_runs import MAX_SEARCHED_EXECUTIONS, RelatedRunReader
 from dkronpy.core.model.auth.roles import Permission
-from dkronpy.core.related_runs.chain_progress import ChainProgress, ChainState, StepState, chain_state
+from dkronpy.core.model.job import Job
+from dkronpy.core.model.runs.execution import Execution
+from dkronpy.core.related_runs.chain_progress import (
+    ChainState,
+    StepProgress,
+    StepRun,
+    StepState,
+    chain_state,
+)
+from dkronpy.core.related_runs.chain_reruns import ChainTry
+from dkronpy.core.related_runs.recorded_steps import list_recorded_steps
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.history.contract import ExecutionQuery
@@ -24,7 +36,7 @@ class ChainOutcomeSchema(msgspec.Struct, frozen=True):
     """One run of a chain, including the reruns of its steps."""
 
     run_id: RunId
-    """That of its first step."""
+    """That of its first try."""
     time: Timestamp
     """The time that it runs for."""
     state: ChainState
@@ -33,7 +45,7 @@ class ChainOutcomeSchema(msgspec.Struct, frozen=True):
     steps: dict[str, StepState]
     """Each step comes after its parents."""
     needs_approval: list[str]
-    """The steps that wait for an approval."""
+    """The steps that wait for an approval, or the chain itself."""
 
 
 class ChainHistorySchema(msgspec.Struct, frozen=True):
@@ -51,47 +63,69 @@ class ChainRunRoutes(ContextResource, tag="executions"):
     async def chain_runs(
         self, request: Request, names: JobNames, limit: _RunLimit, until: QueryTime
     ) -> dict[str, ChainHistorySchema]:
-        """The latest runs of the chains that these jobs begin, each with its outcome. Other jobs are left out, and so
-        are steps that the caller may not see.
+        """The latest runs of these chains, each with its outcome. The name of the first step also stands for a chain.
+        Other jobs are left out, and so are steps that the caller may not see.
 
         limit: Runs of each chain.
         until: Only runs that began at this time or before.
-        200: By the name of the first step."""
+        200: By the names in the request."""
         sees = self._visibility_of(request).sees
+        jobs = self._mirror.definitions
         histories: dict[str, ChainHistorySchema] = {}
-        for name in dict.fromkeys(names):
-            job = self._mirror.definitions.get(name)
-            if job is not None and job.first_step and sees(name):
-                steps = sorted(filter(sees, self._mirror.chains.steps_of(job)))
-                histories[name] = await self._read_history(name, steps, limit, until)
+        for job in filter(None, map(jobs.get, dict.fromkeys(names))):
+            if (head := jobs.get(job.chain, job) if job.first_step else job).steps and sees(head.name):
+                tries = [each async for each in self._list_tries(head, limit + 1, until)]
+                runs = [self._describe(first, last, sees) for first, last in tries[:limit]]
+                older = time_or_null(tries[limit - 1][0].run_id - 1 if len(tries) > limit else None)
+                histories[job.name] = ChainHistorySchema(sorted(filter(sees, head.steps)), runs, older)
         return histories
 
-    async def _read_history(self, first: str, steps: list[str], limit: int, until: TimeNs | None) -> ChainHistorySchema:
-        reader = RelatedRunReader(self._context)
-        runs: dict[int, ChainOutcomeSchema] = {}
-        while newest := (await self._executions.page(ExecutionQuery(job=first, until=until), limit=1))[0]:
-            if len(runs) == limit:
-                return ChainHistorySchema(steps, [*runs.values()], time_or_null(until))
-            run_id = newest[0].run_id
-            origin = newest[0].origin
-            is_repetition = origin is not None and origin.rerun_of  # It counts for the run that it repeats.
-            if not is_repetition and (chain := await reader.read_chain(first, run_id)) is not None:
-                runs[run_id] = _describe(chain, run_id, newest[0].chain_time or run_id, steps)
-            until = run_id - 1
-        return ChainHistorySchema(steps, [*runs.values()], None)
+    async def _list_tries(
+        self, head: Job, limit: int, until: TimeNs | None
+    ) -> AsyncIterator[tuple[Execution, ChainTry]]:
+        """Yield the first and the newest try of each run, the newest run first."""
+        reader = ChainTryReader(self._context)
+        reruns: dict[int, Execution] = {}
+        if until is not None:
+            later, _ = await self._executions.newest(
+                ExecutionQuery(job=head.name, since=until + 1), MAX_SEARCHED_EXECUTIONS
+            )
+            reruns = {each.rerun_of: each for each in reversed(later) if _replaces_try(each)}
+        oldest = until
+        for name in (head.name, head.steps[0]):  # Before 0.7.0, only the steps had runs.
+            while limit and (
+                page := (await self._executions.page(ExecutionQuery(job=name, until=oldest), limit=limit))[0]
+            ):
+                for run in {each.run_id: each for each in page}.values():
+                    if name != head.name and run.follows_step:
+                        return
+                    oldest = run.run_id - 1
+                    if run.rerun_of:
+                        reruns |= {run.rerun_of: run} if _replaces_try(run) and run.rerun_of not in reruns else {}
+                        continue
+                    last = reruns.get(run.run_id, run)
+                    if last.job != head.name:
+                        found = await read_former_try(RelatedRunReader(self._context), head, name, run.run_id)
+                    else:
+                        found = ChainTry(last, {}) if last.state.is_final else await reader.read_newest(last)
+                    if found is not None:
+                        limit -= 1
+                        yield run, found
+
+    def _describe(self, first: Execution, last: ChainTry, sees: Callable[[str], bool]) -> ChainOutcomeSchema:
+        run = StepRun.of([last.head])
+        steps = [*list_recorded_steps(last, (), self._mirror.definitions)]
+        executions = (last.head, *(each.first for each in last.runs.values()))
+        return ChainOutcomeSchema(
+            run_id=str(first.run_id),
+            time=format_rfc3339(first.chain_time or first.run_id),
+            state=chain_state([StepProgress(run.job, (), run.state, runs=(run,)), *steps]),
+            started_at=time_or_null(last.head.started),
+            finished_at=time_or_null(last.head.finished),
+            steps={step.job: step.state for step in steps if sees(step.job)},
+            needs_approval=[each.job for each in executions if each.awaits_approval and sees(each.job)],
+        )
 
 
-def _describe(chain: ChainProgress, run_id: int, time: TimeNs, members: Container[str]) -> ChainOutcomeSchema:
-    steps = [step for step in chain.steps.values() if step.job in members]
-    executions = [execution for step in steps for run in step.runs for execution in run.executions]
-    state = chain_state(steps)
-    has_ended = state not in (ChainState.RUNNING, ChainState.WAITING)
-    return ChainOutcomeSchema(
-        run_id=str(run_id),
-        time=format_rfc3339(time),
-        state=state,
-        started_at=time_or_null(min((each.started for each in executions if each.started), default=None)),
-        finished_at=time_or_null(max((each.finished or 0 for each in executions), default=0) if has_ended else None),
-        steps={step.job: step.state for step in steps},
-        needs_approval=[each.job for each in executions if each.awaits_approval],
-    )
+def _replaces_try(run: Execution) -> bool:
+    return bool(run.rerun_of) and (run.steps is not None or run.is_waiting) and run.shared is None

@@ -2,16 +2,16 @@
 in the same commit, and the leader acts on these edits. A shadow job is scheduled, but starts nothing."""
 
 import contextlib
-import functools
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
 import msgspec
+from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind, changed_fields
+from dkronpy.core.model.chain_version import find_head_fields, with_stamp
 from dkronpy.core.model.deleted_job import DeletedJob, TrashId
-from dkronpy.core.model.dependency import DependencyLoopError, find_ancestors
 from dkronpy.core.model.job import Edit, Job, keep_revision
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import IdempotentRequest, TriggerRecord
@@ -27,11 +27,13 @@ from dkronpy.core.schedule.icalendar import is_slow_to_compile
 from dkronpy.core.values.fields import check_name
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog import writing
+from dkronpy.storage.catalog.ancestors import find_missing_parents, find_relative_errors, list_guarded_ancestors
 from dkronpy.storage.catalog.cascade import Cascade, plan_cascade
-from dkronpy.storage.catalog.job_names import ancestors_of, renamed_job_hint, state_of
+from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
+from dkronpy.storage.catalog.versions import revise_heads, with_version
 from dkronpy.storage.catalog.writers.trash import find_unfinished_undeletion
 from dkronpy.storage.catalog.writing import Writer, check_startable, guard_unchanged, is_owned_by_directory
 from dkronpy.storage.store.contract import (
@@ -45,10 +47,6 @@ from dkronpy.storage.store.contract import (
 )
 from dkronpy.util.tasks import run_for_each
 
-MAX_ANCESTORS = 50
-"""A job's ancestors (parents, their parents and so on) are limited because its commit guards each of them."""
-MAX_DEPENDENTS = 500
-"""A job's dependent jobs are limited because the end of its run starts them all, and the run's record lists them."""
 _MAX_PARTS_OF_DELETION = 15
 """A generous limit for the guards and operations that delete a job and the records with its name."""
 _MAX_PARTS_OF_JOINT_DELETION = 256
@@ -86,11 +84,15 @@ class JobRecordWriter(Writer):
         restoring: bool = False,
         undeleted: TrashId | None = None,
         make: Callable[[Job | None], Job] | None = None,
+        whole_chain: bool = False,
     ) -> JobWriteResult:
         """Create or replace a job. With `run`, also request a run. `state` has counters from a backup. `backdate` makes
         a new job due from that time on. A new job doesn't fire before the caller has also written that many
         `dependents` of it. Only when `restoring` may the schedule be in the past. `make` gets the job that is replaced,
         again after each conflict, and returns what to write instead of `job`.
+
+        A step is committed together with the new version of its chain. With `whole_chain`, the caller writes all steps
+        and then the chain, and only that last write begins the version.
 
         A job that was loaded from a directory can only be replaced from that directory, or with `take`. Raises
         ParentNotFoundError, OwnedByDirectoryError, EditConflictError or another JobError."""
@@ -123,11 +125,22 @@ class JobRecordWriter(Writer):
                 # Edits are ordered by their time, so this edit must follow the previous one even if a clock was ahead.
                 since = max(now, previous_edit + 1)
             job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
+            heads: list[Job] = []
+            if job.steps:
+                job = with_version(self._mirror, job, old, is_whole=whole_chain)
+            if job.chain or (old is not None and old.chain):
+                job = with_stamp(job, old)
+                for problem in () if restoring else find_head_fields(job, old):
+                    raise writing.JobError(*problem)
+                heads = [] if whole_chain else revise_heads(self._mirror, old, job)
             job = keep_revision(job, old)
             if not restoring:
                 _check_not_past(job, old)
             guards += self._check_parents(job)
             operations: list[Operation] = []
+            for head in heads:
+                guards.append(guard_unchanged(keys.job(head.name), self._mirror.jobs[head.name]))
+                operations += self._put_revisions([head], by)
             has_no_state = old is None and name not in self._mirror.states
             counts = state if old is None or state is None else self._missing_counts(name, state)
             changed = old is None or counts is not None or _differs(job, old)
@@ -191,7 +204,7 @@ class JobRecordWriter(Writer):
 
         return await self.put(Job(name), make=make, by=by, expect=expect, take=take)
 
-    async def undelete(self, id: TrashId, job: Job, *, by: str) -> JobWriteResult:
+    async def undelete(self, id: TrashId, job: Job, *, by: str, whole_chain: bool = False) -> JobWriteResult:
         """Create `job` in place of a job in the trash, whose runs and edits the leader then moves back. Raises
         JobNotFoundError, RecordExistsError and what `put` raises."""
 
@@ -204,7 +217,9 @@ class JobRecordWriter(Writer):
 
         deleted = self._mirror.trash[id].value
         counters = msgspec.structs.replace(deleted.counters, decided=deleted.since)
-        return await self.put(job, make=make, by=by, state=counters, restoring=True, undeleted=id)
+        return await self.put(
+            job, make=make, by=by, state=counters, restoring=True, undeleted=id, whole_chain=whole_chain
+        )
 
     def _may_have_old_edits(self, name: str, now: TimeNs) -> bool:
         """Return whether a deleted job with this name may have left edits in the store."""
@@ -242,9 +257,11 @@ class JobRecordWriter(Writer):
         take: bool = False,
         can_see: Callable[[str], bool] = lambda _: True,
         to_trash: bool = True,
+        in_trash: Job | None = None,
     ) -> Versioned[Job]:
         """Delete a job with the records that depend on it. Its runs in flight continue. Once they have ended, its
-        history moves to the trash, or without `to_trash` is deleted.
+        history moves to the trash, or without `to_trash` is deleted. `in_trash` is the definition that an undeletion
+        brings back, if not the last.
 
         A job that was loaded from a directory can only be deleted with that directory as `source`, or with `take`.
         Raises JobNotFoundError, OwnedByDirectoryError, EditConflictError or HasDependentsError, which only names the
@@ -255,7 +272,8 @@ class JobRecordWriter(Writer):
             _check_expected(current, expect)
             if is_owned_by_directory(current.value, source, take):
                 raise writing.OwnedByDirectoryError.job(current.value)
-            guards, operations, cascade = self._plan_deletion(current, by, can_see, to_trash=to_trash)
+            deleted = Versioned(replace(in_trash, since=current.value.since), current.revision) if in_trash else current
+            guards, operations, cascade = self._plan_deletion(deleted, by, can_see, to_trash=to_trash)
             if await self._commit_deletion([*guards, dependency_guard], operations, cascade, by) is not None:
                 return current
 
@@ -271,12 +289,7 @@ class JobRecordWriter(Writer):
         keys = self._keys
         name = current.value.name
         self._check_edit(current.value, None)
-        if dependents := self._mirror.dependents.get(name):
-            visible = ", ".join(sorted(filter(can_see, dependents)))
-            hidden = "" if all(map(can_see, dependents)) else "jobs that your roles don't show"
-            others = " and ".join(filter(None, (visible, hidden)))
-            fix = "delete those first, or remove it from their parents"
-            raise writing.HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
+        check_no_dependents(self._mirror, name, can_see)
         since = max(self._now(), current.value.since + 1)
         edit = encode(Edit(since, by))
         guards = [guard_unchanged(keys.job(name), current)]
@@ -398,7 +411,7 @@ class JobRecordWriter(Writer):
         )
         for error in (*find_missing_parents(mirror, job), *excess):
             raise error
-        names = [ancestor.name for ancestor in ancestors_of(self._mirror, job)]
+        names = list_guarded_ancestors(job, mirror.definitions)
         return [guard_unchanged(self._keys.job(name), self._mirror.jobs[name]) for name in names]
 
 
@@ -430,44 +443,14 @@ def describe_past_schedule(job: Job, old: Job | None, now: TimeNs) -> str:
     return f"{job.schedule!r} is in the past: write a future time"
 
 
-def find_missing_parents(
-    mirror: Mirror,
-    job: Job,
-    can_see: Callable[[str, str], bool] = lambda _job, _parent: True,
-    coming: Container[str] = (),
-) -> Iterator[writing.JobError]:
-    """Yield an error for each parent that is neither stored nor `coming`. One for which `can_see(job, parent)` is false
-    is hidden from the user, and counts as missing."""
-    for index, parent in enumerate(job.parents):
-        if parent != job.name and parent not in coming and not (parent in mirror.jobs and can_see(job.name, parent)):
-            renamed = renamed_job_hint(mirror, parent, functools.partial(can_see, job.name))
-            problem = renamed or f"the parent {parent!r} does not exist: create it first"
-            yield writing.ParentNotFoundError(_parent_field(job, index), problem)
-
-
-def find_relative_errors(
-    job: Job, jobs: Mapping[str, Job], count_dependents: Callable[[str], int]
-) -> Iterator[writing.JobError]:
-    """Yield an error if the job would be its own ancestor among the `jobs`, or have too many ancestors or siblings."""
-
-    def parents(name: str) -> tuple[str, ...]:
-        return job.parents if name == job.name else jobs[name].parents if name in jobs else ()
-
-    for index, parent in enumerate(job.parents):
-        if count_dependents(parent) > MAX_DEPENDENTS:
-            problem = f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more"
-            yield writing.JobError(_parent_field(job, index), problem)
-    field = "parent_job" if job.parent_job else "depends_on"
-    try:
-        if len(find_ancestors(job.name, parents, MAX_ANCESTORS + 1)) > MAX_ANCESTORS:
-            message = f"a job can have at most {MAX_ANCESTORS} ancestors (parents, their parents and so on)"
-            yield writing.JobError(field, message)
-    except DependencyLoopError as error:
-        yield writing.JobError(field, f"{error}: a job can't be its own parent, directly or through others")
-
-
-def _parent_field(job: Job, index: int) -> str:
-    return "parent_job" if job.parent_job else f"depends_on.parents.{index}.job"
+def check_no_dependents(mirror: Mirror, name: str, can_see: Callable[[str], bool], besides: Iterable[str] = ()) -> None:
+    """Raise HasDependentsError, which only names the jobs that `can_see` accepts."""
+    if dependents := mirror.dependents.get(name, set()).difference(besides):
+        visible = ", ".join(sorted(filter(can_see, dependents)))
+        hidden = "" if all(map(can_see, dependents)) else "jobs that your roles don't show"
+        others = " and ".join(filter(None, (visible, hidden)))
+        fix = "delete those first, or remove it from their parents"
+        raise writing.HasDependentsError("dependent_jobs", f"job {name!r} is the parent of {others}: {fix}")
 
 
 def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:

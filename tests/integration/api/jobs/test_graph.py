@@ -148,7 +148,7 @@ async def test_the_graph(node: ApiNode, api: TestClient) -> None:
 
 
 async def test_limits_the_number_of_dependents(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.storage.catalog.writers.jobs.MAX_DEPENDENTS", 2)
+    monkeypatch.setattr("dkronpy.storage.catalog.ancestors.MAX_DEPENDENTS", 2)
     await create(api, "load")
     for name in ("a", "b"):
         await create(api, name, schedule="", parent_job="load")

@@ -11,8 +11,9 @@ from dkronpy.cluster.node import file_transfers, parent_files
 from dkronpy.cluster.node.archive_requests import ArchiveRequests
 from dkronpy.cluster.node.file_transfers import FileTransfers
 from dkronpy.core.model.nodes.messages import ArchiveResponse, Dispatch, ExecutionEnded
-from dkronpy.core.model.runs.execution import Archive, ExecutionKey, ExecutionState, tells_of_lost_data
+from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState, tells_of_lost_data
 from dkronpy.core.model.runs.files import MAX_OPEN_REQUESTS, MAX_PART_BYTES, FileEntry, FilesError, encode_index
+from dkronpy.core.model.runs.node_results import Archive
 from dkronpy.runner.archives import archive_path, inbox_path
 from dkronpy.runner.spool import spool_name
 from tests.support.waiting import eventually

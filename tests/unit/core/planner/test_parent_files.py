@@ -4,8 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.runs.execution import Archive, Execution, ExecutionState, NodeResult, ParentRun, TriggerOrigin
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, TriggerOrigin
 from dkronpy.core.model.runs.files import is_bundle, list_parent_archives
+from dkronpy.core.model.runs.node_results import Archive, NodeResult
 from dkronpy.core.planner.chains.parent_runs import as_parent_run, fit_into_record
 from dkronpy.core.planner.chains.sharing import without_private_data
 from dkronpy.core.planner.run import Run

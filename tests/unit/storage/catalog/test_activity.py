@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from dkronpy.core.model.dependency import Dependency, Parent
-from dkronpy.storage.catalog.writers.jobs import MAX_ANCESTORS
+from dkronpy.storage.catalog.ancestors import MAX_ANCESTORS
 from dkronpy.storage.store.contract import StoreUnavailableError
 from tests.support.storage.memory_store import Fault, MemoryData
 from tests.unit.storage.catalog.server import JOB, server
