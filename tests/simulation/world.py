@@ -14,6 +14,7 @@ from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.cluster.leader.commit import batch_to_operations
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.core.model.chain_version import build_version, with_stamp
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.nodes.limits import NO_LIMITS, NodeLimits
@@ -32,6 +33,7 @@ from dkronpy.core.model.records import (
 from dkronpy.core.model.runs.execution import Execution, ExecutionKey, ExecutionState
 from dkronpy.core.model.runs.external_runs import HostReport
 from dkronpy.core.planner.batch import Batch
+from dkronpy.core.planner.definitions.former_steps import FORMER_STEPS
 from dkronpy.core.planner.placement.roster import KnownNode
 from dkronpy.core.planner.plan import plan
 from dkronpy.core.planner.run import Run
@@ -93,6 +95,7 @@ class Records:
     silences: dict[str, Silence] = field(default_factory=dict)
     node_limits: dict[str, NodeLimits] = field(default_factory=dict)
     roster: dict[str, KnownNode] = field(default_factory=dict)
+    former_steps: dict[tuple[str, int], Job] = field(default_factory=dict)
 
 
 @dataclass
@@ -152,9 +155,17 @@ class World:
         edits = self.store.edits.get(job.name)
         since = max(self._skewed(), edits[-1].since + 1 if edits else 0)
         job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
-        self.store.jobs[job.name] = job
+        self.store.jobs[job.name] = job = with_stamp(job, old)
         self._edit(job.name, Edit(since, job=job, restored=restored, dependents=dependents))
         return job
+
+    def put_chain(self, head: Job, *steps: Job) -> Job:
+        """Write these steps, and then a version of the chain with all that it has, as an apply does."""
+        for step in steps:
+            self.put(step)
+        stored = [job for job in self.store.jobs.values() if job.chain == head.name and not job.retired_by]
+        version = build_version(head, stored)
+        return self.put(msgspec.structs.replace(head, steps=tuple(step.job for step in version), version=version))
 
     def delete(self, name: str) -> None:
         old = self.store.jobs.pop(name)
@@ -274,6 +285,7 @@ class World:
                 dependents={key: record.children for key, record in store.runs.items() if record.children},
                 node_limits=store.node_limits,
                 roster=store.roster,
+                former_steps=dict(store.former_steps),
                 run_parts=[*store.run_parts],
             ),
             epoch=self.epoch,
@@ -434,6 +446,7 @@ class World:
         _apply(store.notifications, step.records_of_kind("notifications"))
         _apply(store.node_limits, step.records_of_kind("limits"))
         _apply(store.roster, step.records_of_kind("roster"))
+        _apply(store.former_steps, step.records_of_kind(FORMER_STEPS))
         for kind, id in step.handled_requests:
             if kind in ("kills", "silences"):
                 getattr(store, kind).pop(id, None)
@@ -477,6 +490,9 @@ class World:
                 self._record(execution.key)
         for report in step.late_reports:
             self._record(report.key)
+        for job in step.retired:
+            if self.store.jobs.get(job.name) == job:
+                self.delete(job.name)
         for name, until in step.purge:
             self._purge(name, until)
 

@@ -71,7 +71,8 @@ _FIRST_FIELDS: Final = (
 """Dkron's fields in Dkron's order, followed by the first fields that dkronpy added."""
 _LAST_FIELDS: Final = (
     "source", "removed_from", "created_at", "updated_at", "running", "waiting", "missed_count", "last_missed",
-    "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by", "outage", "applied_set", "pruned",
+    "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by", "outage", "applied_set", "pruned", "retired",
+    "unfinished_steps",
 )  # fmt: skip
 _JOB_KEY_ORDER: Final = dict.fromkeys((*_FIRST_FIELDS, *(field.name for field in writable_fields(Job)), *_LAST_FIELDS))
 JOB_FIELDS: Final = tuple(_JOB_KEY_ORDER)

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable
 import pytest
 from msgspec.structs import asdict, replace
 
-from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.dependency import Dependency, Parent, ParentMatch, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Concurrency, Job
 from dkronpy.core.planner.admission import control
@@ -52,11 +51,8 @@ def rerun(world: World, key: Key, nodes: Collection[str] = (), night: Iterable[K
 
     jobs = world.store.jobs
     children = {name: [job.name for job in jobs.values() if name in job.parents] for name in jobs}
-    chains = ChainIndex()
-    for job in jobs.values():
-        chains.note_edit(None, job)
     sides = [read(each) for each in night if each[0] in find_side_parents(key[0], jobs.get, children)]
-    fields = asdict(build_rerun(read(key), nodes, sides, jobs.get, chains, now=world.now, by="ann"))
+    fields = asdict(build_rerun(read(key), nodes, sides, jobs.get, now=world.now, by="ann"))
     del fields["at"], fields["asked"]
     return key[0], world.trigger(key[0], **fields)
 

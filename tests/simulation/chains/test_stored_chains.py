@@ -12,6 +12,7 @@ from dkronpy.core.model.parameter import Parameter
 from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
+from dkronpy.core.values.differences import json_size
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.chains.test_drawn_graphs import finish
@@ -26,14 +27,21 @@ WAKE_UP_SEED = 35
 
 def step(name, *parents, **fields):
     depends_on = Dependency(tuple(Parent(each) if isinstance(each, str) else each for each in parents))
-    when = {"depends_on": depends_on} if parents else {"first_step": True, "schedule": "@manually"}
+    when = {"depends_on": depends_on} if parents else {"first_step": True}
     return Job(name, chain="etl", parameters=PARAMETERS, **{"tags": {"node": "n1"}, **when, **fields})
 
 
+def head(**fields):
+    return Job("etl", parameters=PARAMETERS, **{"schedule": "@manually", **fields})
+
+
 class ChainWorld(ApprovingWorld):
-    def __init__(self, *jobs, **options):
+    def __init__(self, *jobs, chain=None, **options):
         self.dispatched = {}
         super().__init__(*jobs, **options)
+        if any(job.chain for job in jobs):
+            self.put_chain(chain or head())
+            self.settle()
 
     def _carry_out(self, step):
         self.dispatched |= {each.dispatch.key: each.dispatch for each in step.dispatches}
@@ -62,7 +70,8 @@ class ChainWorld(ApprovingWorld):
 def draw_chain(rng):
     policy = rng.choice([Concurrency.FORBID, Concurrency.FORBID, Concurrency.QUEUE, Concurrency.CANCEL_OTHER])
     approval = ApprovalPolicy("finance", 5 * SECOND)
-    steps = [step("first", schedule="*/4 * * * * *", concurrency=policy, approval=rng.choice([None, None, approval]))]
+    chain = head(schedule="*/4 * * * * *", concurrency=policy, approval=rng.choice([None, None, approval]))
+    steps = [step("first")]
     for number in range(rng.randint(2, 5)):
         chosen = rng.sample(steps, min(rng.choice([1, 1, 2]), len(steps)))
         outcomes = [*[ParentOutcome.SUCCESS] * 4, *ParentOutcome]
@@ -78,16 +87,15 @@ def draw_chain(rng):
     for condition in (StepCondition.FAILURE, StepCondition.ALWAYS):
         ends = [job.name for job in steps if not any(job.name in other.parents for other in steps)]
         steps.append(step(condition.value, *ends, on=condition))
-    return steps
+    return chain, steps
 
 
 def play(seed):
     world = ChainWorld(Job("other", schedule="@manually"), seed=seed)
     world.now += 777  # A trigger takes the time as its id, which must not be that of a fire.
     rng = world.rng
-    jobs = draw_chain(rng)
-    for job in jobs:
-        world.put(job, dependents=sum(job.name in other.parents for other in jobs))
+    chain, jobs = draw_chain(rng)
+    world.put_chain(chain, *jobs)
     world.faults, world.fail_rate, world.duration = True, 0.2, SECOND // 2
     for second in range(150):
         run(world, 1)
@@ -98,15 +106,15 @@ def play(seed):
             case 0 if running := [key for node in world.nodes.values() for key in node.running]:
                 world.kill(rng.choice(running), by="bob")
             case 1:
-                world.put(replace(rng.choice(jobs), metadata={"edited": str(second)}))
+                world.put_chain(chain, replace(rng.choice(jobs), executor_config={"command": str(second)}))
             case 2:
                 world.drained ^= {"n2"}
             case 3:
                 world.crash()
             case 4 | 5:
-                world.trigger("first", env={"NIGHT": str(second)})
+                world.trigger(rng.choice(["etl", "first"]), env={"NIGHT": str(second)})
     world.drained.clear()
-    world.put(replace(jobs[0], disabled=True))
+    world.put_chain(replace(chain, disabled=True))
     finish(world)
     return world, jobs
 
@@ -114,18 +122,22 @@ def play(seed):
 def check(world, jobs):
     """Return how often each outcome has occurred."""
     runs = world.runs()
-    nights = {each.run_id: [each] for each in runs if each.job == "first" and each.may_have_run}
+    nights = {each.run_id: [each] for each in runs if each.job == "etl" and each.may_have_run}
     for each in runs:
-        if each.job != "first":
-            nights[each.first.chain.ancestors["first"]].append(each)
+        if each.job != "etl":
+            nights[each.first.shared.run_id].append(each)
+    assert not world.store.former_steps, "no run needs them any more"
     spans = []
-    for first, *others in nights.values():
-        assert sorted(each.job for each in others) == sorted(job.name for job in jobs[1:]), "one record for each step"
-        by_name = {each.job: each for each in (first, *others)}
+    for whole, *steps in nights.values():
+        assert sorted(each.job for each in steps) == sorted(job.name for job in jobs), "one record for each step"
+        by_name = {each.job: each for each in steps}
+        assert {each.job: each.run_id for each in whole.first.steps.steps} == {each.job: each.run_id for each in steps}
+        reasons = {each.first.reason for each in steps if not each.succeeded}
+        assert whole.succeeded == (reasons <= {Reason.NOT_NEEDED} and whole.first.reason != Reason.CANCELLED)
         failed = [each.job for each in by_name.values() if each.job not in ("failure", "always") and has_failed(each)]
         assert (by_name["failure"].first.reason == Reason.NOT_NEEDED) == (not failed), failed
         always = by_name["always"]
-        assert always.may_have_run or always.first.reason in (Reason.JOB_CHANGED, Reason.CANCELLED)
+        assert always.may_have_run
         assert all(each.ended_at <= always.first.decided for each in by_name.values() if each is not always)
         for job in jobs[1:-2]:
             met = [is_met(by_name[parent.job], parent.on) for parent in job.depends_on.parents]
@@ -133,10 +145,10 @@ def check(world, jobs):
             reason = by_name[job.name].first.reason
             assert (reason not in (Reason.BLOCKED, Reason.NOT_NEEDED)) == should_run or reason == Reason.CANCELLED
         for execution in (each for one in by_name.values() for each in one.executions.values() if each.started):
-            assert execution.env["NIGHT"] == first.env["NIGHT"]
+            assert execution.env["NIGHT"] == whole.env["NIGHT"]
             is_approved = execution.approval is not None and execution.approval.at
             assert is_approved or not world.store.jobs[execution.job].approval
-        spans.append((first.first.not_before or first.first.decided, always.ended_at))
+        spans.append((whole.first.started, always.ended_at))
     assert all(earlier[1] <= later[0] for earlier, later in pairwise(sorted(spans))), "no overlap"
     return Counter(each.first.reason or each.first.state.value for each in runs)
 
@@ -157,42 +169,73 @@ def test_each_step_of_a_chain_that_began_has_one_record(seed):
 
 
 def test_a_later_step_that_is_started_by_hand_waits_for_the_chain_without_blocking_it():
-    world = ChainWorld(step("a", concurrency=Concurrency.FORBID), step("b", "a"), step("c", "b"))
+    world = ChainWorld(step("a"), step("b", "a"), step("c", "b"), chain=head(concurrency=Concurrency.QUEUE))
     world.trigger("a")
     world.settle()
     world.trigger("b")
     finish(world)
-    started = sorted((each for each in world.history.values()), key=lambda each: each.started)
-    assert [(each.job, each.follows_step) for each in started] == [
-        *[("a", False), ("b", True), ("c", True)],
-        *[("b", False), ("c", True)],
-    ]
+    started = sorted((each for each in world.history.values() if each.node), key=lambda each: each.started)
+    assert [each.job for each in started] == ["a", "b", "c", "b", "c"]
+    assert world.outcomes("etl") == ["success", "success"]
 
 
 def test_the_chains_approval_is_asked_once_and_again_for_a_start_from_outside():
-    world = ChainWorld(step("a", approval=ApprovalPolicy("finance")), step("b", "a"), step("c", "b"))
+    world = ChainWorld(step("a"), step("b", "a"), step("c", "b"), chain=head(approval=ApprovalPolicy("finance")))
     for name, expected in (("a", [1, 1, 1]), ("b", [1, 2, 2])):
         world.trigger(name)
         run(world, 20)
         [waiting] = world.unanswered
-        assert waiting.job == name
+        assert waiting.job == "etl"
         world.reply(waiting)
         finish(world)
         assert [world.outcomes(each).count("success") for each in "abc"] == expected
 
 
 @pytest.mark.parametrize("is_approved", [False, True])
-def test_an_edit_of_a_later_step_voids_the_chains_approval(is_approved):
-    world = ChainWorld(step("a", approval=ApprovalPolicy("finance")), step("b", "a"))
+def test_an_approval_is_for_one_version_of_the_chain(is_approved):
+    chain = head(approval=ApprovalPolicy("finance"))
+    world = ChainWorld(step("a"), step("b", "a", executor_config={"command": "old"}), chain=chain)
     world.trigger("a")
     run(world, 1)
     if is_approved:
         world.reply(world.unanswered[0])
         world.settle()
-    world.put(step("b", "a", retries=1))
+    world.put_chain(chain, step("b", "a", executor_config={"command": "new"}))
     finish(world)
-    expected = (["success"], [Reason.JOB_CHANGED]) if is_approved else ([Reason.JOB_CHANGED], [])
-    assert (world.outcomes("a"), world.outcomes("b")) == expected
+    commands = [each.config["command"] for key, each in world.dispatched.items() if key.job == "b"]
+    assert (world.outcomes("etl"), commands) == ((["success"], ["old"]) if is_approved else ([Reason.JOB_CHANGED], []))
+
+
+def test_a_step_gives_up_on_a_job_outside_the_chain_and_the_handler_runs():
+    waits = replace(step("b", "a"), depends_on=Dependency((Parent("a"), Parent("outside")), window=60 * SECOND))
+    outside = Job("outside", schedule="@manually", tags={"node": "n1"})
+    world = ChainWorld(outside, step("a"), waits, step("clean", "b", on=StepCondition.ALWAYS))
+    for names in (["etl"], ["outside", "etl"]):
+        for name in names:
+            world.trigger(name)
+        finish(world)
+    assert world.outcomes("b") == [Reason.OUTSIDE_WINDOW, "success"]
+    assert (world.outcomes("clean"), world.outcomes("etl")) == (["success"] * 2, ["failed", "success"])
+
+
+@pytest.mark.parametrize("shape", ["line", "fan"])
+def test_the_bytes_of_a_run_grow_with_its_steps(shape, monkeypatch):
+    def count_bytes(steps):
+        names = [f"step{number:03}" for number in range(steps)]
+        later = (step(name, before if shape == "line" else names[0]) for before, name in pairwise(names))
+        world = ChainWorld(step(names[0]), *later)
+        written = []
+        commit = world._commit
+        monkeypatch.setattr(
+            world, "_commit", lambda batch: (written.append(json_size([*batch.runs.values()])), commit(batch))
+        )
+        world.duration = 0
+        world.trigger("etl")
+        finish(world)
+        assert world.outcomes("etl") == ["success"]
+        return sum(written)
+
+    assert count_bytes(200) < 11 * count_bytes(20)
 
 
 def test_a_job_outside_the_chain_gets_neither_its_variables_nor_a_record():
@@ -234,9 +277,10 @@ def test_same_node_goes_on_where_the_parent_succeeded_but_the_step_after_it_does
     assert [world.outcomes(name) for name in ("b", "c", "clean")] == [["partially_failed"], ["blocked"], ["success"]]
 
 
-def test_a_chain_that_has_begun_goes_on_after_a_long_pause():
+def test_a_scheduled_chain_that_has_begun_goes_on_after_a_long_pause():
     world = ChainWorld(step("a"), step("b", "a"), step("clean", "b", on=StepCondition.ALWAYS))
-    world.trigger("a")
+    world.trigger("etl", at=world.now + SECOND)
+    world.now += 2 * SECOND
     world.settle()
     world.pause(True)
     run(world, 300)

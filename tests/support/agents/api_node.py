@@ -212,7 +212,8 @@ async def api_node(
     **settings: Any,
 ) -> AsyncGenerator[ApiNode]:
     """Run a node with this store and history, in memory by default, and these `settings`. `archive` receives its
-    audit entries. Without `features`, it has only the core's routes. Without `renames`, it leaves those to a leader."""
+    audit entries. Without `features`, it has only the core's routes. Without `renames`, it leaves those and the deletion
+    of retired steps to a leader."""
     kept = store or MemoryStore()
     ended = history or MemoryHistory()
     await kept.open()
@@ -275,7 +276,7 @@ async def api_node(
     # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
     running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]
     if renames:
-        running.append(asyncio.create_task(_carry_out_renames(node)))
+        running += (asyncio.create_task(_carry_out_renames(node)), asyncio.create_task(_delete_retired_steps(node)))
     await mirror.loaded.wait()
     api_hooks = [hooks for feature in built for hooks in feature.api_hooks]
     node.app = create_application(services, JobJsonCache(mirror, now), api_hooks, [feature.routes for feature in built])
@@ -301,6 +302,14 @@ async def _carry_out_renames(node: ApiNode) -> None:
             epoch = node.mirror.epoch or Versioned(Epoch(0, NODE, 0), 0)
             await Renamer(resources, epoch).rename_records()
             await Renamer(resources, epoch).move_histories(asyncio.Lock())
+
+
+async def _delete_retired_steps(node: ApiNode) -> None:
+    changed = asyncio.Queue[Any]()
+    node.mirror.subscribe(lambda changes: [changed.put_nowait(each.new) for each in changes], node.keys.job)
+    while True:
+        if (job := await changed.get()) is not None and job.retired_by:
+            await node.catalog.chains.delete(job.name, by=job.retired_by)
 
 
 def _connect(node: ApiNode, host: FeatureHost) -> None:

@@ -258,7 +258,7 @@ def record_failed_run(
 
 def is_failure(execution: Execution) -> bool:
     """Return whether an execution has ended without success, and not because its run was stopped before its turn."""
-    was_stopped = execution.reason in (Reason.ROLLOUT_STOPPED, Reason.CANCELLED)
+    was_stopped = execution.reason in (Reason.ROLLOUT_STOPPED, Reason.CANCELLED) and execution.steps is None
     return execution.state.is_final and not (execution.success or was_stopped)
 
 

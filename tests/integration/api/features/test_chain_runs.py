@@ -2,15 +2,16 @@
 
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.units import SECOND
+from tests.integration.api.conftest import job
 from tests.integration.api.runs.test_executions import NOW, create, listed, ran
 
 
-async def test_a_chain_is_listed_by_its_first_step_and_its_runs_are_paged(node, api) -> None:
-    await create(api, chain="etl", first_step=True)
-    await create(api, name="after", schedule="", parent_job="job1", chain="etl")
+async def test_a_chain_is_listed_once_and_its_runs_from_before_it_had_records_are_paged(node, api) -> None:
+    steps = [job(chain="etl", first_step=True), job("after", schedule="", parent_job="job1", chain="etl")]
+    assert await (await api.post("/v1/apply", json={"jobs": steps, "chains": ["etl"]})).json()
     await create(api, name="alone")
-    assert [job["name"] for job in await listed(api, "/v1/jobs?fold_chains=true")] == ["alone", "job1"]
-    assert [job["name"] for job in await listed(api, "/v1/jobs?fold_chains=true&q=after")] == ["job1"]
+    assert [job["name"] for job in await listed(api, "/v1/jobs?fold_chains=true")] == ["alone", "etl"]
+    assert [job["name"] for job in await listed(api, "/v1/jobs?fold_chains=true&q=after")] == ["etl"]
     for age in (3, 2, 1):
         await node.finish(ran(NOW - age * 60 * SECOND, ExecutionState.FAILED), b"")
     path = "/v1/chain-runs?job=job1&job=after&job=alone&limit=2"

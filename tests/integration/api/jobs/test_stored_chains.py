@@ -1,6 +1,7 @@
 """Applying a chain replaces it, and no write loses a job's approval or its place in a chain by accident."""
 
 import pytest
+from msgspec.structs import replace
 
 from dkronpy.client.short_form import Part, expand_in_file
 from tests.integration.api.conftest import create, job, problem
@@ -15,8 +16,7 @@ def chain(*steps, name="etl", **fields):
 
 async def send(api, *documents, **options):
     jobs = [each for document in documents for each in expand_in_file(Part((), document))]
-    chains = sorted({each.chain for each in jobs} - {""})
-    return await api.post("/v1/apply", json={"jobs": [each.fields for each in jobs], "chains": chains, **options})
+    return await api.post("/v1/apply", json={"jobs": [each.fields for each in jobs], **options})
 
 
 async def apply(api, *documents, **options):
@@ -32,12 +32,90 @@ async def refusal(api, *documents, **options):
 async def test_steps_that_are_gone_from_the_file_go_to_the_trash(node, api):
     await apply(api, chain("a", "b", "c"))
     assert await apply(api, chain("b", "c"), dry_run=True) == {
+        "etl": "changed",
         "etl-a": "deleted",
         "etl-b": "changed",
         "etl-c": "unchanged",
     }
     await apply(api, chain("b", "c"))
-    assert ([*node.mirror.trash_by_job], node.mirror.chains.first_step("etl").name) == (["etl-a"], "etl-b")
+    assert ([*node.mirror.trash_by_job], node.mirror.definitions["etl"].steps) == (["etl-a"], ("etl-b", "etl-c"))
+
+
+async def test_a_deleted_step_comes_back_in_its_place(node, api):
+    await apply(api, chain("a", {"name": "b", "on": "always"}))
+    assert (await api.delete("/v1/jobs/etl-b")).status == 200
+    assert (node.mirror.definitions["etl"].steps, "etl-b" in node.mirror.jobs) == (("etl-a",), False)
+    assert (await api.post("/v1/deleted-jobs/etl-b/undelete")).status == 200
+    assert [(step.job, step.on) for step in node.mirror.definitions["etl"].version] == [
+        ("etl-a", ""),
+        ("etl-b", "always"),
+    ]
+
+
+@pytest.mark.parametrize("change", [{"schedule": "@daily"}, {"disabled": True}, {"concurrency": "forbid"}])
+async def test_a_field_of_the_chain_is_refused_in_its_first_step(api, change):
+    await apply(api, chain("a", "b"))
+    assert "change the job etl" in await problem(await api.patch("/v1/jobs/etl-a", json=change), 400)
+    assert (await api.patch("/v1/jobs/etl", json=change)).status == 200
+
+
+async def test_a_stopped_apply_leaves_the_old_version_and_the_chain_says_so(node, api):
+    await apply(api, chain("a", "b"))
+    version = node.mirror.definitions["etl"].version
+    step = replace(node.mirror.definitions["etl-a"], retries=2)
+    await node.catalog.jobs.put(step, by="ci", whole_chain=True)
+    assert node.mirror.definitions["etl"].version == version
+    assert (await (await api.get("/v1/jobs/etl")).json())["unfinished_steps"] == ["etl-a"]
+    assert "apply the chain's file" in await problem(await api.patch("/v1/jobs/etl-b", json={"retries": 1}), 400)
+    assert (await apply(api, chain({"name": "a", "retries": 2}, "b")))["etl"] == "changed"
+    assert (await (await api.get("/v1/jobs/etl")).json())["unfinished_steps"] == []
+
+
+async def test_a_dump_of_0_6_gets_a_head_with_the_same_hashed_times(node, api):
+    first = job("etl-a", schedule="0 H H * * *", chain="etl", first_step=True, concurrency="forbid")
+    dump = [first, job("etl-b", schedule="", parent_job="etl-a", chain="etl")]
+    assert "fail" not in await (await api.post("/v1/restore", json=dump)).json()
+    head, step = node.mirror.definitions["etl"], node.mirror.definitions["etl-a"]
+    assert (head.steps, head.hash_id, head.concurrency, step.schedule) == (("etl-a", "etl-b"), "etl-a", "forbid", "")
+    await apply(api, chain("a", "b", schedule="0 H H * * *"))
+    assert node.mirror.definitions["etl"].hash_id == "etl-a"
+
+
+async def test_a_dump_restores_a_chain_whole_or_not_at_all(node, api):
+    await apply(api, chain("a", "b"))
+    dump = await (await api.get("/v1/jobs")).json()
+    await apply(api, chain({"name": "a", "retries": 1}, "b"))
+    broken = [each | {"retries": -1} if each["name"] == "etl-b" else each for each in (*dump, job("other"))]
+    assert (await (await api.post("/v1/restore", json=broken)).json()).count("fail create") == 3
+    assert node.mirror.definitions["etl-a"].retries == 1
+    assert "fail" not in await (await api.post("/v1/restore", json=dump)).json()
+    assert (await (await api.get("/v1/jobs/etl")).json())["unfinished_steps"] == []
+
+
+async def test_a_renamed_chain_keeps_a_step_that_was_renamed_before(node, api):
+    await apply(api, chain("a", "b"))
+    steps = "a", {"name": "load", "renamed_from": "etl-b"}
+    await apply(api, chain(*steps))
+    assert set((await apply(api, chain(*steps, name="feed", renamed_from="etl"))).values()) == {"renamed"}
+    assert (sorted(node.mirror.jobs), node.mirror.trash_by_job) == (["feed", "feed-a", "feed-load"], {})
+    assert set((await apply(api, chain(*steps, name="feed", renamed_from="etl"))).values()) == {"unchanged"}
+    assert (await api.post("/v1/jobs/feed/rename", json={"name": "sync"})).status == 200
+    assert node.mirror.definitions["sync"].steps == ("sync-a", "sync-load")
+
+
+async def test_a_job_becomes_a_step_of_a_chain_with_its_name(node, api):
+    await apply(api, {"name": "etl", "command": "date"})
+    created = node.mirror.definitions["etl"].created
+    node.now += 1000
+    actions = await apply(api, chain({"name": "a", "renamed_from": "etl"}, "b"))
+    assert actions == {"etl-a": "renamed", "etl-b": "created", "etl": "created"}
+    assert node.mirror.definitions["etl-a"].created == created
+
+
+async def test_a_loop_through_a_chain_is_refused(api):
+    await apply(api, chain("a", "b"), {"name": "report", "depends_on": "etl", "command": "date"})
+    assert "loop" in await refusal(api, chain("a", "b", depends_on="report"))
+    assert "loop" in await refusal(api, chain("a", {"name": "b", "depends_on": ["a", "report"]}))
 
 
 async def test_a_step_by_itself_replaces_nothing_and_stays_a_step(node, api):
@@ -65,16 +143,9 @@ async def test_a_job_and_a_chain_only_replace_each_other_within_a_set(api):
     one = {"name": "etl", "command": "date"}
     await apply(api, one, applied_set="shop")
     assert "renamed_from: etl" in await refusal(api, chain("a", "b"))
-    assert (await apply(api, chain("a", "b"), applied_set="shop"))["etl"] == "deleted"
-    assert "renamed_from: etl-a" in await refusal(api, one)
-    assert await apply(api, one, applied_set="shop") == {"etl": "created", "etl-a": "deleted", "etl-b": "deleted"}
-
-
-async def test_a_handler_after_a_step_that_may_never_end_is_refused(api):
-    await create(api, "rates")
-    steps = "a", {"name": "b", "depends_on": ["a", "rates"]}, {"name": "c", "on": "always"}
-    assert "may never end" in await refusal(api, chain(*steps))
-    assert await apply(api, chain("a", steps[2], depends_on="rates"))
+    assert (await apply(api, chain("a", "b"), applied_set="shop"))["etl"] == "changed"
+    assert "steps: []" in await refusal(api, one)
+    assert await apply(api, one, applied_set="shop") == {"etl": "changed", "etl-a": "deleted", "etl-b": "deleted"}
 
 
 @pytest.mark.parametrize(
@@ -146,10 +217,37 @@ async def test_only_an_edit_of_what_runs_ends_the_revision(node, editor):
 
 async def test_a_chain_keeps_its_approval_when_it_gets_another_first_step(node, signed_in, editor):
     await apply(signed_in.admin, chain("b", "c", approval="finance"))
-    assert set((await apply(editor, chain("a", "b", "c"))).values()) == {"refused", "unchanged"}
+    assert "refused" not in (await apply(editor, chain("a", "b", "c"))).values()
+    assert [name for name, job in node.mirror.definitions.items() if job.approval] == ["payout", "etl"]
     assert "finance" in await problem(await editor.patch("/v1/jobs/etl-c", json={"chain": ""}), 403)
-    await apply(signed_in.admin, chain("a", "b", "c"))
-    assert [name for name, step in node.mirror.chains["etl"].items() if step.approval] == ["etl-a"]
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        ["a", "send"],
+        ["a", "send", "check"],
+        ["a", "check", {"name": "send", "depends_on": "a"}],
+        ["a", "check", {"name": "send", "on": "always"}],
+        ["a", "check", {"name": "send", "depends_on": {"parents": ["a", "check"], "require": "any"}}],
+    ],
+    ids=["deleted", "swapped", "passed by", "a handler", "any parent"],
+)
+async def test_no_step_gets_around_an_approval_before_it(node, signed_in, editor, steps):
+    await apply(signed_in.admin, chain("a", {"name": "check", "approval": "finance"}, "send"))
+    before = dict(node.mirror.definitions)
+    assert set((await apply(editor, chain(*steps))).values()) <= {"refused", "unchanged"}
+    assert node.mirror.definitions == before
+    assert "finance" in await problem(await editor.delete("/v1/jobs/etl"), 403)
+    assert "refused" not in (await apply(await signed_in.token("ann", "editor", "finance"), chain(*steps))).values()
+
+
+async def test_a_role_for_the_steps_covers_their_chain(signed_in):
+    await signed_in.role("team", level="editor", jobs=["etl-*"], users=["*"])
+    person = await signed_in.token("pat", "team")
+    assert set((await apply(person, chain("a", "b"))).values()) == {"created"}
+    assert [each["name"] for each in await (await person.get("/v1/jobs")).json()] == ["etl", "etl-a", "etl-b"]
+    assert (await person.post("/v1/jobs/etl/run")).status == 200
 
 
 async def test_an_edit_of_a_step_needs_the_right_to_edit_all(signed_in):

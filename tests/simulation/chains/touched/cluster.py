@@ -52,6 +52,10 @@ class StepNode:
 
     def __init__(self, seed: int, ledger: list[Entry]) -> None:
         self.running: dict[ExecutionKey, tuple[Entry, asyncio.TimerHandle]] = {}
+        self.results: dict[str, Result] | None = None
+        """If set, how these commands end. All others then succeed, and each takes a second."""
+        self.variables: dict[str, dict[str, str]] = {}
+        """What each command has got last."""
         self._seed = seed
         self._ledger = ledger
         self._counts = Counter[tuple[int, str]]()
@@ -97,6 +101,9 @@ class StepNode:
         rng = random.Random(f"{self._seed} {night} {command} {self._counts[night, command]}")
         seconds = rng.uniform(0.2, 3)
         [result] = rng.choices([Result.SUCCESS, Result.FAILED, Result.NOTHING_TO_DO], [85, 10, 5])
+        if self.results is not None:
+            seconds, result = 1, self.results.get(command, Result.SUCCESS)
+        self.variables[command] = dispatch.chain_env | dispatch.env
         entry = Entry(night, command, now(), now() + seconds, result, key.run_id)
         self._ledger.append(entry)
         self._spool[key] = messages.ExecutionStatus(key, time.time_ns(), 0)

@@ -7,15 +7,10 @@ from tests.simulation.chains.touched.laws import check
 from tests.simulation.chains.touched.users import play
 
 
-@pytest.mark.xfail(
-    strict=True,
-    raises=pytest.fail.Exception,
-    reason="a chain's run has no record, so it follows the steps as they are now, and readers guess its outcome",
-)
-@pytest.mark.timeout(900)
-def test_a_chain_keeps_its_laws_whatever_users_do() -> None:
-    if findings := {seed: found for seed in {*range(5), *seeds(10, full=300)} if (found := check(play(seed)))}:
-        pytest.fail(f"findings by seed: {findings}")
+@pytest.mark.parametrize("seed", sorted({*range(5), *seeds(10, full=300)}))
+def test_a_chain_keeps_its_laws_whatever_users_do(seed: int) -> None:
+    story = play(seed)
+    assert check(story) == [], story.tell()
 
 
 @pytest.mark.parametrize("seed", seeds(2, full=50))

@@ -3,6 +3,7 @@
 import asyncio
 import random
 from collections.abc import Callable, Collection
+from contextlib import AbstractContextManager
 from datetime import UTC, datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -35,6 +36,10 @@ async def _run_on_loop[T](_pool: DaemonThreadPool, work: Callable[..., T], /, *a
     return await asyncio.to_thread(work, *args, **kwargs)
 
 
+def without_threads() -> AbstractContextManager[object]:
+    return patch.object(DaemonThreadPool, "run", _run_on_loop)
+
+
 def play(seed: int, touches: Collection[str] = TOUCHES) -> Story:
     story = Story()
 
@@ -44,7 +49,7 @@ def play(seed: int, touches: Collection[str] = TOUCHES) -> Story:
         async with asyncio.timeout(2000):
             await Users(seed, story, Cluster(seed, directory, story.ledger), touches).work()
 
-    with TemporaryDirectory() as directory, patch.object(DaemonThreadPool, "run", _run_on_loop):
+    with TemporaryDirectory() as directory, without_threads():
         main(Path(directory))
     return story
 
