@@ -162,6 +162,10 @@ def order_in_batches(plans: Mapping[str, JobPlan]) -> list[list[str]]:
     return [names[start : start + _BATCH_JOBS] for start in range(0, len(names), _BATCH_JOBS)]
 
 
+def _name_of(document: object) -> str:
+    return document.name if isinstance(document, Job) else name_in(document) or ""
+
+
 class _Admitting:
     def __init__(self, documents: Sequence[object], door: Door) -> None:
         self.result = Admission()
@@ -169,7 +173,7 @@ class _Admitting:
         self._plans = self.result.plans
         self._mirror = None if door.visibility is None else door.visibility.mirror
         self._definitions = door.stored if self._mirror is None else self._mirror.definitions
-        self._coming: Collection[str] = {name_in(data) or "" for data in documents}
+        self._coming: Collection[str] = {*map(_name_of, documents)}
         self._positions: dict[str, int] = {}
         self._heads = {name_in(data): each for data in documents if (each := object_or_empty(data)).get("steps")}
         self._renames: RequestedRenames | None = None
@@ -180,7 +184,7 @@ class _Admitting:
 
     def read(self, index: int, data: object) -> None:
         try:
-            name = self._claim(data.name if isinstance(data, Job) else name_in(data) or "", index)
+            name = self._claim(_name_of(data), index)
             plan = self._read(index, data, name)
             if plan.job.name != name:  # A name that was too long has been shortened.
                 plan = self._read(index, data, self._claim(plan.job.name, index))

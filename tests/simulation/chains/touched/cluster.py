@@ -103,7 +103,7 @@ class StepNode:
         [result] = rng.choices([Result.SUCCESS, Result.FAILED, Result.NOTHING_TO_DO], [85, 10, 5])
         if self.results is not None:
             seconds, result = 1, self.results.get(command, Result.SUCCESS)
-        self.variables[command] = dispatch.chain_env | dispatch.env
+        self.variables[command] = dispatch.chain_env | dispatch.overrides
         entry = Entry(night, command, now(), now() + seconds, result, key.run_id)
         self._ledger.append(entry)
         self._spool[key] = messages.ExecutionStatus(key, time.time_ns(), 0)

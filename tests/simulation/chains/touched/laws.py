@@ -70,6 +70,8 @@ class _Try:
     def __post_init__(self) -> None:
         story, (at, night, kind, _) = self.story, self.start
         self.is_rerun = kind == "rerun"
+        self.first_step = min(each for each in story.starts if each.night == night).step
+        """The step from which the night was started by hand, if any. Its reruns have no steps before that either."""
         self.restored = min((each for each in story.restores if each > at), default=math.inf)
         self.deleted = min((each for each in story.deletions if each > at), default=math.inf)
         self.of_night = [each for each in story.ledger if each.night == night]
@@ -164,6 +166,7 @@ class _Walk:
         """The steps that a rerun must not repeat."""
         self._left_out: list[str] = []
         """The steps that were due and did not run, whether with good reason or not."""
+        self._included: set[str] = set()
         self.problems = [*self._check_commands(version)]
         for index, step in enumerate(version):
             self.problems += self._check_step(step, find_parents(version, index))
@@ -196,6 +199,8 @@ class _Walk:
         is_kept = may_be_kept and has_run_before and all(each.label in self._kept for each in parents)
         ends = [self._ran[each.label].end for each in parents if each.label in self._ran]
         ready = max(ends, default=attempt.start.at)
+        if identify(attempt.first_step) in ("", name) or any(each.label in self._included for each in parents):
+            self._included.add(step.label)
         if entry or is_reached:
             self._repeated.add(step.label)
         if entry:
@@ -214,7 +219,7 @@ class _Walk:
                 self._open.add(step.label)
             elif is_kept:
                 self._kept.add(step.label)
-        elif is_open or not (is_asked_for or attempt.is_rerun):
+        elif is_open or step.label not in self._included:
             self._open.add(step.label)
         elif is_due or (is_chosen and not attempt.is_rerun):
             if step.on != "failure":

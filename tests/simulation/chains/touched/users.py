@@ -80,8 +80,8 @@ class Users:
             await self._touch_until_done()
         while self._is_server_lost:
             self._is_server_lost = False
+            self._story.restores.append(now())  # A fire during the restore belongs to the new server.
             await self._cluster.restore()
-            self._story.restores.append(now())
             self._note("restore the backup")
             self._story.in_force.append((now(), self._backed_up))
             self._backed_up = None
