@@ -11,15 +11,14 @@ from msgspec.structs import replace
 
 from dkronpy.api.base.known_names import ANY_NAMES, KnownNames, MatchingNames
 from dkronpy.api.base.schemas import JOB_FIELDS
-from dkronpy.api.jobs.apply_chains import ChainReplacement, add_heads
+from dkronpy.api.jobs.apply_chains import ChainReplacement, guard_approvals
 from dkronpy.api.jobs.apply_notes import describe_additions, describe_default_nodes
-from dkronpy.api.jobs.apply_plan import JobPlan, RequestedRenames, after_renames, choose_action
+from dkronpy.api.jobs.apply_plan import JobPlan, RequestedRenames, choose_action
+from dkronpy.api.jobs.chain_documents import ChainDocuments, add_heads, without_steps
 from dkronpy.api.jobs.default_nodes import with_default_nodes
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.validation import MAX_ERRORS, find_warnings, name_in, read_job
-from dkronpy.client.short_form import MAX_STEPS, WORK_OPTIONS
 from dkronpy.core.model.apply_request import ApplyRequest
-from dkronpy.core.model.auth.chain_rights import find_lost_approvals
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.chain_index import ChainIndex
 from dkronpy.core.model.dependency import topological_layers
@@ -33,7 +32,6 @@ from dkronpy.core.values.scalars import object_or_empty
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.ancestors import find_missing_parents, find_relative_errors
 from dkronpy.storage.catalog.tables import Versioned
-from dkronpy.util.plain_text import join_names
 from dkronpy.util.work import IncrementalWork, finish
 
 if TYPE_CHECKING:
@@ -126,7 +124,7 @@ def _decide(admitting: _Admitting, documents: Sequence[object], door: Door) -> I
             return
         admitting.read(index, data)
         yield
-    if result.errors and door.dialect is not Dialect.BACKUP and admitting.has_too_many_steps():
+    if result.errors and door.dialect is not Dialect.BACKUP and admitting.chains.is_too_large:
         return  # Checking those together would take long.
     while True:
         count = len(result.plans)
@@ -136,7 +134,8 @@ def _decide(admitting: _Admitting, documents: Sequence[object], door: Door) -> I
     for plan in chain(result.plans.values(), result.removals.values()):
         admitting.complete(plan)
         yield
-    admitting.guard_approvals()
+    if door.visibility is not None and door.visibility.access.allows(Permission.EDIT):
+        guard_approvals(result.plans, result.removals, door.visibility)
 
 
 def admit_one(document: object, door: Door, others: Sequence[object] = ()) -> JobPlan:
@@ -175,7 +174,7 @@ class _Admitting:
         self._definitions = door.stored if self._mirror is None else self._mirror.definitions
         self._coming: Collection[str] = {*map(_name_of, documents)}
         self._positions: dict[str, int] = {}
-        self._heads = {name_in(data): each for data in documents if (each := object_or_empty(data)).get("steps")}
+        self.chains = ChainDocuments(documents, self._definitions)
         self._renames: RequestedRenames | None = None
         if "renamed_from" in (door.other_fields or ()):
             self._renames = RequestedRenames(documents, door.visibility)
@@ -207,8 +206,9 @@ class _Admitting:
         errors, unknown = self._find_unknown_fields(given, old)
         dialect = door.dialect.of_document(given)
         try:
-            data = self._without_steps(given, old) if old is not None and old.steps else given
-            known = self._with_chain_variables(object_or_empty(given).get("chain") or (old and old.chain))
+            data = without_steps(given, old, door.request) if old and old.steps and door.request else given
+            chain_name = object_or_empty(given).get("chain") or (old and old.chain)
+            known = self.chains.with_variables(door.known, str(chain_name)) if chain_name else door.known
             job, as_written, notes = read_job(data, dialect, known, door.now, old, self._find_missing_parents)
         except SpecError as error:
             fields = dict(errors)
@@ -228,33 +228,6 @@ class _Admitting:
         if self._door.visibility is None:
             return Versioned(self._definitions[name], 0) if name in self._definitions else None
         return self._door.visibility.get_job(name) if self._renames is None else self._renames.stored(name)
-
-    def _without_steps(self, given: object, old: Job) -> object:
-        """Return the document of a job that takes the place of a chain, if that is meant. Raises SpecError."""
-        data, request = object_or_empty(given), self._door.request
-        if request is None or "steps" in data or not any(map(data.get, ("executor", *WORK_OPTIONS))):
-            return given
-        if data.get("renamed_from") in old.steps or (old.applied_set and old.applied_set == request.applied_set):
-            return data | {"steps": []}
-        problem = f"there is a chain {old.name}, with the steps {join_names(old.steps)}"
-        raise SpecError([("name", f"{problem}: if this job replaces them, write steps: []. Or choose another name")])
-
-    def _with_chain_variables(self, chain: object) -> KnownNames:
-        """A step can name the variables of its chain's schedules like those of the cluster."""
-        known = self._door.known
-        if not chain or known.variables is None:
-            return known
-        head = self._heads.get(str(chain)) or self._definitions.get(str(chain), Job("")).to_document()
-        entries: list[object] = given if isinstance(given := head.get("schedules"), list) else []
-        names = {name for entry in entries for name in object_or_empty(object_or_empty(entry).get("env"))}
-        return known._replace(variables={*known.variables, *names}) if names else known
-
-    def has_too_many_steps(self) -> bool:
-        return any(
-            count > MAX_STEPS
-            for chain, count in Counter(plan.job.chain for plan in self._plans.values()).items()
-            if chain
-        )
 
     def _find_unknown_fields(self, data: object, old: Job | None) -> tuple[Problems, Problems]:
         """Return errors and warnings. The `old` job may keep an unknown option, because earlier releases ignored it."""
@@ -304,12 +277,11 @@ class _Admitting:
     def _keep_chains_whole(self) -> None:
         """Restore all of a chain or nothing. Its other stored steps stay, because a restore deletes nothing."""
         plans = self._plans
-        for name, head in self._heads.items():
-            parts = [str(each) for each in (name, *(head["steps"] if isinstance(head["steps"], list) else ()))]
-            if lost := [each for each in parts if each in self._positions and each not in plans]:
-                for plan in [plans[each] for each in parts if each in plans]:
-                    self._reject(plan, [("chain", f"the chain {name} can't be restored without {lost[0]}")])
-            elif name is not None and (plan := plans.get(name)) is not None and plan.old is not None:
+        for name, problem in [*self.chains.list_broken(self._positions.keys() - plans.keys())]:
+            if name in plans:
+                self._reject(plans[name], [("chain", problem)])
+        for plan in plans.values():
+            if plan.job.steps and plan.old is not None:
                 others = (each for each in plan.old.steps if each not in plans)
                 plan.job = replace(plan.job, steps=tuple(dict.fromkeys((*plan.job.steps, *others))))
 
@@ -330,11 +302,9 @@ class _Admitting:
             if door.request:
                 replacement = ChainReplacement(door.request, plans, door.visibility)
                 self.result.removals, conflicts = replacement.plan_removals(), replacement.find_errors()
-            heads = (name for name, job in jobs.items() if job.steps and door.is_trial)
-            untried = (step for name in heads for step in mirror.chains.get(name, ()))
-            gone = {*untried, *door.removed, *self.result.removals, *(plan.former_name for plan in plans.values())} - {
-                ""
-            }
+            gone = {*door.removed, *self.result.removals, *(plan.former_name for plan in plans.values())} - {""}
+            if door.is_trial:
+                gone.update(step for name, job in jobs.items() if job.steps for step in mirror.chains.get(name, ()))
             graph = JobGraph(mirror.definitions, mirror.dependents, mirror.chains, variables)
             errors = chain(conflicts, find_graph_errors(graph, dict.fromkeys(gone) | jobs, door.visibility.sees))
         else:
@@ -364,28 +334,3 @@ class _Admitting:
                 plan.warnings += find_warnings(plan.job)
         if plan.action != "unchanged":
             plan.refusals = door.refusals(self._definitions.get(plan.job.name), plan.job)
-
-    def guard_approvals(self) -> None:
-        """Refuse changes by which a step gets around an approval of its chain."""
-        if (visibility := self._door.visibility) is None or not visibility.access.allows(Permission.EDIT):
-            return
-        plans = self._plans
-        new_names = {plan.former_name: name for name, plan in plans.items() if plan.former_name}
-        touched = {
-            plan.old.chain_name: plan
-            for plan in (*self.result.removals.values(), *plans.values())
-            if plan.old and plan.action != "unchanged"
-        }
-        for name, plan in touched.items():
-            stored = self._definitions.get(plans[name].former_name or name if name in plans else name)
-            if stored is None or not stored.steps:
-                continue
-            old_head = after_renames(stored, new_names)
-            steps = (
-                after_renames(self._definitions[each], new_names) for each in stored.steps if each in self._definitions
-            )
-            before = {step.name: step for step in steps}
-            after = {each: step for each, step in before.items() if each not in self.result.removals}
-            after |= {each: it.job for each, it in plans.items() if each in before or it.job.chain == old_head.name}
-            head = plans[old_head.name].job if old_head.name in plans else old_head
-            plan.refusals = plan.refusals or [*find_lost_approvals(visibility.access, before, after, old_head, head)]

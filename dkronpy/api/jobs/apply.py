@@ -35,6 +35,7 @@ from dkronpy.api.jobs.schedules import FireSchema, next_fires
 from dkronpy.api.jobs.secrets import check_secret_access
 from dkronpy.core.model.apply_request import ApplyRequest
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
+from dkronpy.core.model.auth.chain_rights import find_deletion_refusals
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.calendar import CalendarRecord, CalendarRevision
 from dkronpy.core.model.job import TIMING_FIELDS, Job
@@ -212,13 +213,14 @@ class ApplyRoutes(ContextResource, tag="jobs"):
             raise SpecError([("prune", error) for error in errors[: validation.MAX_ERRORS]])
         scope = self._context.scope_of(visibility)
         async for plan in cooperatively(removals.values() if visibility.access.allows(Permission.EDIT) else ()):
-            plan.refusals = scope.refusals(plan.old, plan.job)
+            lost = find_deletion_refusals(visibility.access, self._mirror.chains, plan.job) if body.delete else ()
+            plan.refusals = [*scope.refusals(plan.old, plan.job)] or [*lost]
         removals |= replaced
         for plan in removals.values():
             self._check_allowed(request, plan, audited=not preview)
         for plan in plans.values():
             note_new_version(plan, plans, self._mirror)
-        refuse_together([*plans.values(), *replaced.values()])
+        refuse_together([*plans.values(), *removals.values()])
         # Dependents go first, because a parent can't be deleted before them.
         batches = [*admission.batches, *reversed(order_in_batches(removals))]
         if body.strict:

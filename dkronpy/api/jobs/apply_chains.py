@@ -1,14 +1,14 @@
 """The rules by which a request with many jobs replaces a chain as a whole. Nothing here writes."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from dkronpy.api.jobs.apply_plan import JobPlan
-from dkronpy.client.short_form import split_off_head
+from dkronpy.api.jobs.apply_plan import JobPlan, after_renames
 from dkronpy.core.model.apply_request import ApplyRequest
+from dkronpy.core.model.auth.chain_rights import find_lost_approvals
 from dkronpy.core.model.chain_version import find_unfinished_steps, with_stamp
 from dkronpy.core.model.graph_checks import GraphError
 from dkronpy.core.model.job import Job
@@ -18,31 +18,6 @@ from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.api.base.visibility import Visibility
-
-
-def add_heads(documents: Sequence[object], is_whole: Callable[[str], bool]) -> tuple[list[object], list[int]]:
-    """Return the documents with a head for each chain that only has its steps, as in a backup of 0.6.0. The heads come
-    last. Also return the positions of their first steps."""
-    objects: dict[int, dict[str, Any]] = {index: each for index, each in enumerate(documents) if isinstance(each, dict)}
-    heads = {str(each.get("name")) for each in objects.values() if each.get("steps")}
-    steps = defaultdict[str, list[str]](list)
-    for each in sorted(
-        (each for each in objects.values() if each.get("chain")), key=lambda it: not it.get("first_step")
-    ):
-        steps[str(each["chain"])].append(str(each.get("name")))
-    completed, positions = [*documents], list[int]()
-    for index, each in objects.items():
-        if (
-            each.get("first_step")
-            and (chain := str(each.get("chain"))) in steps
-            and chain not in heads
-            and is_whole(chain)
-        ):
-            head, completed[index] = split_off_head(each, steps[chain])
-            completed.append(head)
-            positions.append(index)
-            heads.add(chain)
-    return completed, positions
 
 
 class ChainReplacement:
@@ -114,6 +89,26 @@ def note_new_version(head: JobPlan, plans: Mapping[str, JobPlan], mirror: Mirror
     head.has_new_version = bool(is_edited or unfinished or old.steps != head.job.steps)
     if head.has_new_version:
         head.older_runs = [run.head.run_id for run in list_open_runs(mirror, stored.name)]
+
+
+def guard_approvals(plans: Mapping[str, JobPlan], removals: Mapping[str, JobPlan], visibility: Visibility) -> None:
+    """Add refusals for the changes by which a step gets around an approval of its chain."""
+    jobs = visibility.mirror.definitions
+    changed = (plan for plan in (*removals.values(), *plans.values()) if plan.action != "unchanged")
+    touched = {plan.old.chain_name: plan for plan in changed if plan.old and plan.old.chain_name}
+    new_names = {plan.former_name: name for name, plan in plans.items() if plan.former_name}
+    for name, plan in touched.items():
+        head = plans.get(name)
+        if (stored := jobs.get((head and head.former_name) or name)) is None or not stored.steps:
+            continue
+        old_head, *steps = (
+            after_renames(jobs[each], new_names) for each in (stored.name, *stored.steps) if each in jobs
+        )
+        before = {step.name: step for step in steps}
+        new_head = head.job if head else old_head
+        after = {each: step for each, step in before.items() if each not in removals}
+        after |= {each: plans[each].job for each in (*before, *new_head.steps, plan.job.name) if each in plans}
+        plan.refusals = plan.refusals or [*find_lost_approvals(visibility.access, before, after, old_head, new_head)]
 
 
 def refuse_together(plans: Collection[JobPlan]) -> None:

@@ -92,8 +92,7 @@ async def convert_runs(mirror: Mirror, history: History, head: Job, now: TimeNs)
         await history.catch_up()
         ended = {name: run for name in head.steps if (run := await _read_ended(history, head, name, each))}
         commits.append([_put_run(mirror, _build_run(mirror, head, run_id, each, ended, now))])
-        for run in each.runs.values():
-            commits.append([_put_step(mirror, head, run_id, run)])
+        commits.extend([_put_step(mirror, head, run_id, run)] for run in each.runs.values())
     for stored in mirror.executions.get(head.name, {}).values():
         run = stored.value
         if (record := run.steps) is not None and not run.state.is_final and run.run_id not in found:
@@ -179,7 +178,7 @@ def _put_run(mirror: Mirror, run: Execution) -> Put:
     return Put(mirror.keys.run(run.job, run.run_id), encode(record))
 
 
-def _put_step(mirror: Mirror, head: Job, run_id: int, run: Run) -> Put:
+def _put_step(mirror: Mirror, head: Job, run_id: int, run: Run) -> Operation:
     stamp = next(step.stamp for step in head.version if step.job == run.job)
     shared = replace(run.first.shared or SharedContext(head.name), chain=head.name, run_id=run_id, stamp=stamp)
     origin = replace(run.origin or TriggerOrigin(), chain=replace(run.first.chain, shared=shared))

@@ -212,8 +212,8 @@ async def api_node(
     **settings: Any,
 ) -> AsyncGenerator[ApiNode]:
     """Run a node with this store and history, in memory by default, and these `settings`. `archive` receives its
-    audit entries. Without `features`, it has only the core's routes. Without `renames`, it leaves those and the deletion
-    of retired steps to a leader."""
+    audit entries. Without `features`, it has only the core's routes. Without `renames`, it leaves those and the
+    deletion of retired steps to a leader."""
     kept = store or MemoryStore()
     ended = history or MemoryHistory()
     await kept.open()
