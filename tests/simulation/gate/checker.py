@@ -91,6 +91,7 @@ class Checker:
             "It lacks": None,
             "It was due before a": self.was_due_before_restore,
             "A first attempt would do other work": self.does_other_work,
+            "The run of its": None,
             "Scheduling is paused": self.is_paused,
             "A calendar or blackout": self.is_excluded,
             "The fire's window has passed": self.is_too_late,

@@ -36,6 +36,20 @@ _STOPS: Final[dict[str, str]] = {
 }
 
 
+def fit_to_version(head: Job, run: Execution) -> Execution:
+    """Return a rerun that keeps nothing which follows a repeated step. The chain may have changed while it waited."""
+    start, version = run.start, head.version
+    if run.origin is None or not (start.kept or start.nodes):
+        return run
+    kept = {each.job for each in start.kept}
+    own = find_later_steps(version, (at for at, step in enumerate(version) if start.first in ("", step.job)))
+    repeated = find_later_steps(version, (at for at in own if version[at].job not in kept))
+    later = {version[at].job for at in repeated if not repeated.isdisjoint(version[at].after)}
+    nodes = {name: choice for name, choice in start.nodes.items() if name not in later}
+    start = replace(start, kept=tuple(each for each in start.kept if each.job not in later), nodes=nodes)
+    return replace(run, origin=replace(run.origin, chain=replace(run.chain, start=start)))
+
+
 def begin_record(head: Job, run: Execution) -> ChainRecord:
     """Return the record with which a run of the chain begins."""
     start = run.start

@@ -22,7 +22,7 @@ from dkronpy.core.model.runs.variables import TRACE_VARIABLE
 from dkronpy.core.options.executors import needs_variables
 from dkronpy.core.planner import missing_nodes
 from dkronpy.core.planner.batch import Batch, Decision, PendingDispatch
-from dkronpy.core.planner.chains.chain_run import begin_record
+from dkronpy.core.planner.chains.chain_run import begin_record, fit_to_version
 from dkronpy.core.planner.chains.sharing import without_private_data
 from dkronpy.core.planner.missing_nodes import MAX_FIRES_AWAITING_NODE, find_nodes, give_up_waiting
 from dkronpy.core.planner.results.endings import count_missed, replace_execution
@@ -270,6 +270,8 @@ def launch_run(
 def _begin_chain(scheduler: SchedulerState, batch: Batch, job: Job, template: Execution) -> None:
     """A late fire comes with the definition of its time, but gets the newest steps. `steps.py` starts those."""
     newest = scheduler.current(job.name) or job
+    head = newest if newest.steps else job
+    template = fit_to_version(head, template)
     run = replace(
         template,
         attempt=1,
@@ -281,7 +283,7 @@ def _begin_chain(scheduler: SchedulerState, batch: Batch, job: Job, template: Ex
         error="",
         obstacle=None if template.is_waiting else template.obstacle,
         epoch=scheduler.epoch,
-        steps=begin_record(newest if newest.steps else job, template),
+        steps=begin_record(head, template),
     )
     add_run(scheduler, batch, [run])
     batch.decided.append(run)

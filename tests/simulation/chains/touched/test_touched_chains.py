@@ -6,8 +6,11 @@ from tests.conftest import seeds
 from tests.simulation.chains.touched.laws import check
 from tests.simulation.chains.touched.users import play
 
+REORDERED_SEED = 230
+"""Here the steps are reordered while a rerun waits."""
 
-@pytest.mark.parametrize("seed", sorted({*range(5), *seeds(10, full=300)}))
+
+@pytest.mark.parametrize("seed", sorted({*range(5), REORDERED_SEED, *seeds(10, full=300)}))
 def test_a_chain_keeps_its_laws_whatever_users_do(seed: int) -> None:
     story = play(seed)
     assert check(story) == [], story.tell()
