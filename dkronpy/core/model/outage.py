@@ -228,6 +228,11 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.work[-1].label if self.work else ""
 
     @property
+    def awaits_other_work(self) -> bool:
+        """Whether it goes on although the job has succeeded, because that run had other values."""
+        return not self.ended and any(one.is_overtaken for one in self.work)
+
+    @property
     def spares_schedule(self) -> bool:
         """Whether only requests with values of their own have failed, and the job has succeeded since."""
         return bool(self.work) and all(one.is_overtaken and not one.is_scheduled for one in self.work)

@@ -146,6 +146,16 @@ def test_values_that_nobody_repeats_do_not_keep_a_job_broken(is_acknowledged: bo
     assert (world.is_failing, world.told()[-1][1]) == (False, "works")
 
 
+def test_a_dry_run_does_not_delete_an_ephemeral_job_that_has_failed() -> None:
+    world = Sales(schedule="5 * * * *", ephemeral=True)
+    world.wait(10 * MINUTE, fails=True)
+    world.request(DRY_RUN="true")
+    assert (world.is_failing, world.store.states["sales"].spent) == (True, False)
+    world.request()
+    assert world.told() == [("", "fails"), ("", "works")]
+    assert "sales" not in world.store.jobs or world.store.states["sales"].spent
+
+
 def test_an_alert_names_no_password() -> None:
     world = Sales(parameters=tuple(Parameter(name, default="") for name in ("API_TOKEN", "URL", "KEY", "SAME")))
     world.request(API_TOKEN="hunter2hunter2", URL="db://ann:hunter2@db1", KEY="{{secret: key}}", NOTE="x", fails=True)

@@ -207,7 +207,8 @@ def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None,
         state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
     if still_broken or (newest and not success):
         state = with_broken_nodes(state, run, still_broken)
-    if success and job.ephemeral and not is_partial and not _is_fire_of_predecessor(scheduler, job, run.first):
+    is_done = success and not is_partial and not (state.outage and state.outage.awaits_other_work)
+    if is_done and job.ephemeral and not _is_fire_of_predecessor(scheduler, job, run.first):
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
     if state.earlier_work:
