@@ -127,7 +127,8 @@ class Duty(NamedTuple):
 
 BAD = ("failed", "missed")
 DISPLACED = ("skipped", "replaced", "paused")
-OVERDUE = ("late", "long")
+OVERDUE = ("late", "long", "retry late", "retry far off")
+URGENT_RETRIES_WITHIN, OTHER_RETRIES_WITHIN = 5 * MINUTE, HOUR
 _REASONS = {
     **dict.fromkeys(("no_target", "outside_window", "not_wanted"), "missed"),
     **dict.fromkeys(("overlap", "queue_full", "superseded"), "skipped"),
@@ -202,6 +203,17 @@ class Checker:
             began = one.recorded if one.started is None else one.started
             if not (by_hand or one.for_past) and one.number <= 1 and began > one.due + limits.grace:
                 yield Event(one.due + limits.grace, "late", one.run, by_hand, began)
+            if one.number > 1:
+                if began > one.due + limits.grace:
+                    yield Event(one.due + limits.grace, "retry late", one.run, by_hand, began)
+                tries = [each for each in attempts if each.node == one.node and each.number <= one.number]
+                delays = sum(after.due - before.recorded for before, after in pairwise(tries))
+                failed = tries[-2].recorded
+                if delays > limits.grace + URGENT_RETRIES_WITHIN and (
+                    delays > limits.grace + OTHER_RETRIES_WITHIN
+                    or any(self.is_urgent(job, at) for at in (failed, began))
+                ):
+                    yield Event(failed, "retry far off", one.run, by_hand, began)
 
     def settings(self, job, time):
         return next((one for since, one in reversed(self.log.settings[job]) if since <= time), None)
@@ -240,7 +252,11 @@ class Checker:
                 continue
             about, urgent = f"{event.what} {event.note}".strip(), self.is_urgent(job, time)
             if event.what in OVERDUE:
-                time += HOUR if event.what == "late" and not urgent else 0
+                if event.what.startswith("retry") and event.run < newest:  # a newer run has done the work
+                    continue
+                time += HOUR if event.what.endswith("late") and not urgent else 0
+                if event.what == "retry far off" and settings.failures > 1:  # it only counts as one failure
+                    continue
                 noticed = deadline(time + settings.patience, 0, self.log.leaderless + self.log.pauses)
                 if noticed < min(event.until, over) and (job == by or settings.urgent):
                     yield Duty(event.time, noticed, over, about, may_flap=True)

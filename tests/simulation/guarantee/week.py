@@ -320,7 +320,7 @@ class Week(Watched):
     def _note(self, one):
         started = one.started and seconds(one.started)
         words = one.state.value, str(one.reason), one.trigger.value
-        times = seconds(one.fire), started, seconds(self.now)
+        times = seconds(one.not_before if one.attempt > 1 else one.fire), started, seconds(self.now)
         details = one.ended_by, self._causes.get(one.key, ""), seconds(one.chain_time) * one.is_for_past
         self.log.attempts.setdefault(one.key, Attempt(*one.key, *words, *times, *details))
 
