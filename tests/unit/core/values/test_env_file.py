@@ -1,5 +1,7 @@
 """Files of variables, as people write them."""
 
+import subprocess
+
 import pytest
 
 from dkronpy.core.values.env_file import parse_env_file
@@ -27,7 +29,7 @@ from dkronpy.core.values.env_file import parse_env_file
         ("A=${NO}/a", "/a"),
         ("A=/lib:$A:$NO_PATH", "/lib::"),
         ("export B\nC\nA='it\\'s'#c", "it's"),
-        ('export A="a\\n"', "a\n"),
+        ('A="a\\n"', "a\n"),
         ("A=C:\\data\\\nB=1", "C:\\data\\"),
         *(
             (f"A={value}", value)
@@ -53,6 +55,9 @@ def test_values(text: str, value: str) -> None:
             "A=${B:?hunter}",
             "export A=hunter C=2",
             "source hunter",
+            *("export A = hunter", "export A= hunter", "export A=hunter&b", "export A=$2y$10$hunter"),
+            *("export A=~hunter/a", "export A=$'hunter'", "export A='hunter\\'s'", "export A=${B:-'hunter'}"),
+            *("export A=$(hunter)", 'export A="`hunter`"', "export A=“hunter”"),
         ),
         *("A=hunter; export A", 'A="$(cat hunter)"', "A=`hunter`", "A=$((1 + 2))"),
     ],
@@ -61,6 +66,30 @@ def test_errors_name_the_line_but_no_value(line: str) -> None:
     with pytest.raises(ValueError, match="line 4 ") as error:
         parse_env_file(f"B='1\n2'\n\n{line}\n", {})
     assert "hunter" not in str(error.value)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        *('/opt/bin:"/opt/my tools"', "'a'b\"c\"", "a\\ b", '"a\\n\\$\\""', "'it'\\''s'", "C:\\data", "a\\\nb", "5$"),
+        *(
+            "~/a:~",
+            "'~'/a",
+            "a~",
+            "$HOME/$NO.x",
+            '"${NO:-$HOME/a b}"',
+            "${NO:-~/a}",
+            "a#b #c",
+            "a;",
+            "'a\nb' # it's",
+            "",
+        ),
+    ],
+)
+def test_a_line_with_export_gets_the_value_of_a_shell(value: str) -> None:
+    text, env = f"export A={value}\nB=1\n", {"HOME": "/home"}
+    shown = subprocess.check_output(["/bin/bash", "-c", f'{text}printf %s "$A"'], env=env, text=True)
+    assert parse_env_file(text, env) == {"A": shown, "B": "1"}
 
 
 def test_references_can_not_fill_the_memory() -> None:
