@@ -36,6 +36,7 @@ INPUT_TYPES = {
     "command": "str | Sequence[str]",
     "body": "str | Mapping[str, Any] | Sequence[Any]",
     "timeout": "str | timedelta",
+    "strict": "bool",
     "url": "str | Mapping[str, str]",
     **dict.fromkeys(("env", "headers", "executor_config", "metadata"), "Mapping[str, Any]"),
     **dict.fromkeys(("depends_on", "notify", "approval"), "str | Sequence[Any] | Mapping[str, Any] | None"),

@@ -120,7 +120,7 @@ def _describe_option(option: PluginOption) -> Schema:
 def _describe_job() -> Schema:
     job = _with_extensions(_describe_record(Job)) | {"description": "A job: what to run, when and where."}
     fields = job["properties"]
-    types = dict.fromkeys(("command", "url", "headers", "body", "env"), ANYTHING)
+    types = dict.fromkeys(("command", "url", "headers", "body", "env"), ANYTHING) | {"strict": SWITCH}
     types["steps"] = {"type": "array", "minItems": 1, "items": _reference("job")}
     fields |= {name: types.get(name, TEXT) | {"description": text} for name, text in FILE_FIELDS.items()}
     fields["schedule"]["description"] += " In a file, the default is `@manually`."

@@ -11,7 +11,7 @@ type Path = tuple[str | int, ...]
 """The keys and indexes that lead to a value."""
 
 OPTIONS: Final = {
-    "command": "The command. A text runs in `/bin/sh`, and a list without a shell. `executor` defaults to `shell`.",
+    "command": "The command. A text runs in a shell, and a list without one. `executor` defaults to `shell`.",
     "url": "The URL to call. `executor` defaults to `http`.",
     "method": "The method of the call. With `url`, the default is `POST` if there is a body, and otherwise `GET`.",
     "headers": "The headers of the call.",
@@ -19,6 +19,7 @@ OPTIONS: Final = {
     "env": "Environment variables.",
     "cwd": "The working directory on the node.",
     "timeout": "How long each attempt may take.",
+    "strict": "Whether a shell stops at the first command that fails, also in a pipe. A new job is saved with `true`.",
 }
 """The executors' options that may stand at the top level, with their descriptions."""
 _SCRIPTS: Final = ("script", "script_file")

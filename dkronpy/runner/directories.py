@@ -118,6 +118,17 @@ def read_result_file(path: Path) -> tuple[str, str]:
     return _read_data("RETURN_DATA_FILE", read, _parse_result)
 
 
+def take_report_file(path: Path) -> str:
+    """Read and delete a small file that a job's shell may have written. Return "" if it can't be read."""
+    try:
+        with as_owner(str(path)):
+            content = _read_regular_file(path)
+        path.unlink()
+    except OSError, ValueError:  # The run's exit code is known without it.
+        return ""
+    return content.decode(errors="replace")
+
+
 def _read_data(name: str, read: Callable[[], bytes | None], parse: Callable[[bytes], object]) -> tuple[str, str]:
     """The leader recognizes the problems by their wording (`tells_of_lost_data`), and fails the execution."""
     try:

@@ -36,6 +36,7 @@ from dkronpy.runner.run_files import RunFiles
 from dkronpy.runner.secret_values import KEY_VARIABLE, SecretMask, encrypt_secrets, fill_in_values
 from dkronpy.runner.shell import Launcher, build_executor_command, needs_preparing
 from dkronpy.runner.spool import MAX_INLINE_BYTES, Spool, format_note, spool_name
+from dkronpy.runner.strict_shell import find_explained_text, take_stop_explanation
 from dkronpy.runner.supervisor import ExecutionListener, ProcessSupervisor
 from dkronpy.runner.system.process import read_boot_id
 from dkronpy.runner.system.users import JobUser
@@ -274,6 +275,7 @@ class ExecutionManager(ExecutionListener):
             data = output.mask.mask_json(data)
             problem = output.mask.mask_text(problem)
         lost_output = "" if node_fault else output.write_error  # Without a start, only the note of `error` is lost.
+        stop = take_stop_explanation(execution, self._files, has_failed=state is ExecutionState.FAILED)
         has_cause = connect_error or state is ExecutionState.FAILED
         execution.ended = ExecutionEnded(
             key=execution.key,
@@ -281,7 +283,7 @@ class ExecutionManager(ExecutionListener):
             started=execution.started_at,
             finished=execution.exited.at if execution.exited else time.time_ns(),
             exit_code=exit_code,
-            error="; ".join(filter(None, (error, lost_output, problem)))[:MAX_ERROR_CHARS],
+            error=("; ".join(filter(None, (error, lost_output, problem))) or stop)[:MAX_ERROR_CHARS],
             size=output.size,
             sha256=output.sha256(),
             tail_start=0 if inline else output.size,
@@ -352,6 +354,7 @@ class ExecutionManager(ExecutionListener):
         """Parse a dispatch into an execution. An invalid configuration fails the execution later, at its start."""
         encrypted_secrets = b""
         hosted = False
+        strict_text = find_explained_text(dispatch)
         try:
             dispatch, config = fill_in_values(dispatch, _parse_options(dispatch))
             if isinstance(config, HostedConfig):
@@ -392,6 +395,7 @@ class ExecutionManager(ExecutionListener):
             files_limit=config.files_limit if is_shell else 0,
         )
         execution = LocalExecution(accepted, self._spool.create_output(name, processed=dispatch.processed))
+        execution.strict_text = strict_text
         # Without a mask, the output is on the disk for a moment before the runner finds the command in it.
         if secrets or (is_shell and ADD_MASK_COMMAND in "".join(dispatch.config.values())):
             execution.output.mask = SecretMask(secrets)

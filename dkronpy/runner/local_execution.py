@@ -42,6 +42,8 @@ class LocalExecution:
     """The result: `finished.ended` with the tail of the output."""
     pending_start: tuple[Dispatch, ShellConfig | HttpConfig | ExecutorConfigError] | None = None
     """The dispatch and its parsed configuration, until the execution starts."""
+    strict_text: str | None = None
+    """The text whose stop is explained, or None. It is empty if an earlier runner has started the execution."""
     user_lookup: asyncio.Task[JobUser] | None = None
     cgroup: RunCgroup | None = None
     http_task: asyncio.Task[HttpOutcome] | None = None
@@ -62,7 +64,7 @@ class LocalExecution:
     @classmethod
     def resume(cls, replayed: ReplayedExecution, output: SpoolOutput) -> LocalExecution:
         """Restore an execution of an earlier runner from its journal."""
-        execution = cls(replayed.accepted, output)
+        execution = cls(replayed.accepted, output, strict_text="" if replayed.accepted.process else None)
         for record in replayed.later_records:
             match record:
                 case Spawned():

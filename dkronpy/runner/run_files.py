@@ -25,7 +25,7 @@ from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE, RETURN_FILES_VARIABLE, find_file_options
 from dkronpy.core.options.script import Script
 from dkronpy.runner.archives import archive_path, inbox_path, pack
-from dkronpy.runner.directories import delete_directory, read_result_file
+from dkronpy.runner.directories import delete_directory, read_result_file, take_report_file
 from dkronpy.runner.spare_directories import SpareDirectories, is_empty_directory
 from dkronpy.runner.spool import Spool, spool_name
 from dkronpy.runner.system.mounts import touches_drive
@@ -39,6 +39,7 @@ _USE_SUFFIX: Final = ".used"
 """An execution's file with this suffix keeps the others from deleting the directory."""
 _RETURN_SUFFIX: Final = ".files"
 _PARENTS_SUFFIX: Final = ".parents"
+_STOP_SUFFIX: Final = ".stop"
 _PARENTS_MODE: Final = 0o755
 """`cp -a "$PARENT_FILES_DIR/." www` copies this mode. Unless that directory is empty, a private one surrounds it."""
 
@@ -83,6 +84,14 @@ class RunFiles:
             # A full disk or a crash must not leave half a script for the next execution.
             os.rename(_write(f"{directory}/{name}.script", script.content, 0o500, account), path)
         return variables, path
+
+    def create_stop_file(self, result_file: str, account: UnixAccount | None) -> str:
+        """Return the path, beside `$RETURN_DATA_FILE`, at which a strict shell reports its stop. Raises OSError."""
+        path = result_file + _STOP_SUFFIX
+        return _write(path, b"", 0o600, account) if _other_user(account) else path
+
+    def take_stop_reports(self, name: str) -> str:
+        return take_report_file(Path(self._find_directory(name) or self._root, name + _STOP_SUFFIX))
 
     async def receive_parent_files(
         self, dispatch: Dispatch, script: Script | None, account: UnixAccount | None, drives: Set[str]

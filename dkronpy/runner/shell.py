@@ -34,6 +34,7 @@ from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.run_files import RunFiles
 from dkronpy.runner.secret_values import KEY_VARIABLE, fill_overrides
 from dkronpy.runner.spool import SpoolOutput
+from dkronpy.runner.strict_shell import StrictShell
 from dkronpy.runner.system import process
 from dkronpy.runner.system.cgroups import RunCgroup
 from dkronpy.runner.system.delegation import require_controllers
@@ -100,6 +101,7 @@ class Launcher:
         self._home = os.path.expanduser("~")
         self._directories = directories
         self._files = files
+        self._strict_shell = StrictShell(files)
         self._mounts = Mounts()
         self._oom_score = OomScore()
 
@@ -122,7 +124,7 @@ class Launcher:
         """Raises NotStartedError."""
         try:
             await self._files.receive_parent_files(
-                dispatch, config.script, login.account, self._mounts.network_drives()
+                dispatch, self._strict_shell.convert(config).script, login.account, self._mounts.network_drives()
             )
         except OSError as error:
             raise NotStartedError(f"{PARENT_FILES_VARIABLE} can't be written: {error.strerror or error}") from error
@@ -149,8 +151,11 @@ class Launcher:
         # Other executors need the node's cloud credentials, even as `job-user`.
         env = {**(self._inherited_env(config, login) if is_shell else self._base_env), **login.variables}
         if is_shell:
+            config = self._strict_shell.convert(config)
             paths, script_path = self._create_files(config, dispatch, login.account, drives)
             env |= paths | dispatch.chain_env
+            if config.strict:
+                env |= self._strict_shell.build_variables(dispatch, paths.get("RETURN_DATA_FILE", ""), login.account)
             # A signal would end Python with its last prints in a buffer. But printing is much slower without one, so
             # commands with `clean_env`, such as those imported from cron, keep it.
             if config.script or not config.clean_env:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.job import Job
 from dkronpy.core.options.hidden_options import find_marker_fields, restore_hidden_options
+from dkronpy.core.options.strict import STRICT, has_shell_text, with_old_way
 from dkronpy.core.values.scalars import object_or_empty
 
 MEMBERSHIP_FIELDS: Final = ("chain", "first_step", "on")
@@ -25,7 +26,7 @@ class KeptOption(NamedTuple):
     """Whether the option means anything for an executor with these options."""
 
 
-KEPT_OPTIONS: Final[tuple[KeptOption, ...]] = ()
+KEPT_OPTIONS: Final = (KeptOption(STRICT, "true", has_shell_text),)
 
 
 def find_kept_fields(
@@ -78,4 +79,7 @@ def with_kept_values(job: Job, data: Mapping[str, Any], old: Job | None, dialect
             else:
                 value = None if dialect.is_foreign else default
             job = job if value is None else replace(job, executor_config={**job.executor_config, name: value})
+    if old is not None and not dialect.is_foreign:
+        config = with_old_way(job.executor, job.executor_config, old.executor, old.executor_config)
+        job = replace(job, executor_config=config)
     return job

@@ -30,7 +30,6 @@ from dkronpy.core.options.http import find_slow_pattern
 from dkronpy.core.options.options import OptionType, option_types
 from dkronpy.core.options.processors import PROCESSORS, check_processors
 from dkronpy.core.options.script_fields import find_script_mistakes
-from dkronpy.core.options.stopping import with_stop_line
 from dkronpy.core.options.text_mistakes import find_misplaced_placeholders, find_text_mistakes
 from dkronpy.core.planner.timing.exclusions import Exclusions, blackout_spans
 from dkronpy.core.planner.timing.fires import (
@@ -160,11 +159,8 @@ def _check(
 
 def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
     """Write into a job what its texts mean here, but not in other schedulers. Texts that `old` has stay as they are."""
-    if not (may_name_values(job) or any("\n" in text for text in job.executor_config.values())):
+    if not may_name_values(job):
         return job
-    config = with_stop_line(job.executor, job.executor_config, old.executor_config if old else {}, job.intended)
-    if config is not job.executor_config:
-        job = msgspec.structs.replace(job, executor_config=config)
     cluster = known.variables or ()
     return with_body_placeholders(with_env_placeholders(job, old, cluster), old, cluster, known.secrets)
 

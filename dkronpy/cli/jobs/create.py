@@ -48,7 +48,7 @@ _OPTIONS_BY_FIELD: Final = {
 _PASTED_SCRIPT_PATTERN: Final = re.compile(r"#!(?!.*\bsh\b).+\n")
 """The first line of a text that asks for another interpreter than the one of commands."""
 _HELP_DETAILS: Final = """\
-The command runs through /bin/sh, as in a crontab. A script is stored with the
+The command runs in a shell until a part fails. A script is stored with the
 job, and runs with the interpreter in its #! line. Without --schedule or
 --after, the job only runs when you start it. Without --tag, it runs on one
 node, which with --after is one that the parent may use. An existing job is

@@ -24,6 +24,7 @@ from dkronpy.cluster.leader.state_sync import WATCH_GAP_MESSAGE, apply_change
 from dkronpy.cluster.leader.statistics import StatisticsWriter
 from dkronpy.cluster.metrics.busy_time import thread_busy_time
 from dkronpy.cluster.metrics.gauges import LeaderView
+from dkronpy.core.model.nodes.member import with_limits
 from dkronpy.core.model.nodes.messages import ExecutionStarted
 from dkronpy.core.model.records import Epoch
 from dkronpy.core.model.runs.cut_output import MAX_HEAD_BYTES
@@ -100,7 +101,9 @@ class Leader:
             now=resources.now,
             holds_lease=resources.holds_lease,
             wake=self._wake.set,
-            is_outdated=lambda name: any(node.name == name and node.is_outdated for node in resources.members()),
+            list_outdated=lambda: with_limits(
+                [node for node in resources.members() if node.is_outdated], resources.mirror.node_limits
+            ),
             started=self._on_started,
             ended=self._on_ended,
             secret=resources.catalog.secrets.read_value,

@@ -25,6 +25,7 @@ from dkronpy.core.model.runs.execution import ExecutionKey
 from dkronpy.core.options import hidden_options
 from dkronpy.core.options.executors import needs_this_release
 from dkronpy.core.options.options import PluginDescription
+from dkronpy.core.options.strict import for_last_release
 from dkronpy.core.planner.batch import Inbox, PendingDispatch
 from dkronpy.core.planner.state.rename import Rename, follow_renames
 from dkronpy.core.planner.timing.clock_correction import MAX_CLOCK_SKEW_NS
@@ -157,7 +158,7 @@ class NodeSessions:
         ended: Callable[[ExecutionKey], None],
         secret: Callable[[str], str],
         renames: Sequence[Rename] = (),
-        is_outdated: Callable[[str], bool] = lambda _node: False,
+        list_outdated: Callable[[], Sequence[Member]] = tuple,
         file_requested: Callable[[NodeSession, messages.ArchiveRequest], None] = lambda *_: None,
     ) -> None:
         self.epoch = epoch.epoch
@@ -175,7 +176,7 @@ class NodeSessions:
         self._history = history
         self._now = now
         self._holds_lease = holds_lease
-        self._is_outdated = is_outdated
+        self._list_outdated = list_outdated
         self._wake = wake
         self._on_started = started
         self._on_ended = ended
@@ -336,16 +337,21 @@ class NodeSessions:
         and it is sent then. So a node never gets a dispatch twice."""
         now = self._clock()
         by_spool: dict[tuple[NodeSession, str], list[Dispatch]] = {}
+        outdated = {node.name: node for node in self._list_outdated()} if dispatches else {}
         for planned in dispatches:
             dispatch = planned.dispatch
             session = self._open.get(dispatch.node)
             if not planned.spool or session is None or session is not planned_for.get(dispatch.node):
                 self.may_lack_nodes = True
                 continue
-            if needs_this_release(dispatch.executor, dispatch.config) and self._is_outdated(dispatch.node):
+            if needs_this_release(dispatch.executor, dispatch.config) and dispatch.node in outdated:
                 # The planner picks no such node, but the job may have been edited before a retry.
                 self._refuse(dispatch, f"the release of {dispatch.node} is too old for the job's options: upgrade it")
             elif (ready := self._with_secrets(dispatch, session)) is not None:
+                if node := outdated.get(dispatch.node):
+                    is_limited = node.limits is not None and node.limits.commands is not None
+                    config = for_last_release(ready.executor, ready.config, has_allowed_commands=is_limited)
+                    ready = msgspec.structs.replace(ready, config=config)
                 if self._renames:
                     ready = msgspec.structs.replace(ready, job=self._key_on_node(ready.key)[0])
                 by_spool.setdefault((session, planned.spool), []).append(ready)

@@ -21,6 +21,7 @@ from dkronpy.core.model.rollout import Rollout
 from dkronpy.core.options.executors import EXTERNAL_EXECUTOR, needs_this_release
 from dkronpy.core.options.hidden_options import hidden_executor_options, mask_hidden_options
 from dkronpy.core.options.option_texts import options_as_text
+from dkronpy.core.options.strict import is_unsafe_in_last_release
 from dkronpy.core.values.document import READ_ONLY, Document
 from dkronpy.core.values.fields import (
     CHOICE,
@@ -392,7 +393,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def is_fenced(self) -> bool:
         """Whether the job has a field that the last release must not ignore, and so is stored with `FENCE_TAG`."""
-        return needs_this_release(self.executor, self.executor_config)
+        executor, config = self.executor, self.executor_config
+        return needs_this_release(executor, config) or is_unsafe_in_last_release(executor, config)
 
     @property
     def revision(self) -> TimeNs:

@@ -37,8 +37,13 @@ def keep_shell_command_whole(executor: str, config: Mapping[str, str]) -> Mappin
     option = COMMAND_OPTIONS.get(executor)
     if option is None or config.get("shell") not in GO_TRUE_WORDS or not config.get(option, "").strip():
         return config
-    words = _parse_json_list(config[option]) or [config[option]]
-    return {**config, option: msgspec.json.encode([shlex.join(words)] if words[1:] else words).decode()}
+    return {**config, option: msgspec.json.encode([join_shell_command(config[option])]).decode()}
+
+
+def join_shell_command(text: str) -> str:
+    """Return the code that a container's shell gets for a command, which may be a list."""
+    words = _parse_json_list(text) or [text]
+    return shlex.join(words) if words[1:] else words[0]
 
 
 def find_command_problems(

@@ -21,7 +21,7 @@ type FieldProblem = tuple[str, str]
 """A field's path, such as `executor_config.timeout`, and a message that names the fix."""
 type Problems = Sequence[FieldProblem]
 GO_TRUE_WORDS: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
-_GO_FALSE_WORDS: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
+GO_FALSE_WORDS: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
 _BLANK_OR_CONTROL_PATTERN: Final = re.compile(r"[\0- \x7f]")
 
 
@@ -92,7 +92,7 @@ def reject_nul(text: str) -> str:
 
 
 def parse_boolean(text: str) -> bool:
-    if text in GO_TRUE_WORDS or text in _GO_FALSE_WORDS:
+    if text in GO_TRUE_WORDS or text in GO_FALSE_WORDS:
         return text in GO_TRUE_WORDS
     raise ValueError(f"{text[:80]!r} is neither true nor false: write true or false")
 

@@ -22,6 +22,7 @@ from dkronpy.core.options.options import (
 from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS, ProcessLimits, read_process_limits
 from dkronpy.core.options.script import Script, find_script_option, parse_script
 from dkronpy.core.options.shell_syntax import describe_shell_syntax, find_operators
+from dkronpy.core.options.strict import STRICT, STRICT_DESCRIPTION, find_strict_text
 from dkronpy.core.values.environment import parse_environment
 from dkronpy.core.values.placeholders import find_file_paths, find_variable_names
 from dkronpy.core.values.units import SECOND, DurationNs, parse_bytes, parse_duration
@@ -73,6 +74,8 @@ class ShellConfig(msgspec.Struct, frozen=True, gc=False):
     depends_on_node: bool = False
     """Whether `cwd` or `env` can only be completed on the node, once the job's user is known. It is decided before the
     secrets are filled in, so that a placeholder in one of them stays text."""
+    strict: bool = False
+    """Whether the node replaces /bin/sh in `argv` with a shell that stops at the first failure."""
 
 
 def parse_shell(config: Mapping[str, str]) -> ShellConfig:
@@ -88,7 +91,9 @@ def parse_shell(config: Mapping[str, str]) -> ShellConfig:
         reader.require("command", "write the command to run, or a script")
         argv = reader.read("command", _wrap_in_shell if through_shell else _split_command, ())
     limits = read_process_limits(reader)
-    parsed = ShellConfig(argv, user, group, script=script, limits=limits, **reader.read_given(_SHELL_OPTIONS))
+    strict = reader.read(STRICT, parse_boolean, False) and bool(find_strict_text(SHELL_DESCRIPTION.name, config))
+    given = reader.read_given(_SHELL_OPTIONS)
+    parsed = ShellConfig(argv, user, group, script=script, limits=limits, strict=strict, **given)
     env_file = HOME_PATTERN.sub("/", parsed.env_file)
     if env_file and env_file[0] != "/" and (not parsed.cwd or env_file[0] in "~$"):
         fix = "write its whole path on the node, such as /etc/app.env, or one relative to cwd"
@@ -179,13 +184,14 @@ SHELL_DESCRIPTION: Final = PluginDescription(
         ),
         PluginOption(
             "script",
-            description="A script to run instead of a command. Without a #! line, /bin/sh runs it.",
+            description="A script to run instead of a command. Without a #! line, a shell runs it.",
         ),
         PluginOption(
             "shell",
             OptionType.BOOLEAN,
-            "Runs the command with /bin/sh -c. Needed for pipes, >, &&, ;, $HOME, * and several lines.",
+            "Runs the command with a shell. Needed for pipes, >, &&, ;, $HOME, * and several lines.",
         ),
+        PluginOption(STRICT, OptionType.BOOLEAN, STRICT_DESCRIPTION),
         PluginOption("env", OptionType.MAP, "Environment variables. A value may extend another: $PATH:/opt/bin."),
         PluginOption("env_file", description="A file on the node with NAME=VALUE lines, which is read at each start."),
         PluginOption(

@@ -65,7 +65,7 @@ def find_text_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[Fie
         if config.get("shell") not in GO_TRUE_WORDS and (syntax := find_shell_syntax(command)):
             yield field, describe_shell_syntax(syntax)
     elif command.startswith("#!") and command.partition("\n")[0].split() != ["#!/bin/sh"]:
-        yield field, "begins with a #! line, which only the executor shell reads: remove it, and use set -e for -e"
+        yield field, "begins with a #! line, which only the executor shell reads: remove it"
     else:
         yield from find_command_problems(description, config, expansions=True)
     if character := find_lookalike_char(command):

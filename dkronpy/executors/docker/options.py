@@ -9,6 +9,8 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 from urllib.parse import urlsplit
 
 from dkronpy.core.options.shell import SHELL_ARGV
+from dkronpy.core.options.strict import STRICT_DESCRIPTION
+from dkronpy.core.options.strict_code import build_shell_words
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Secret, Size
 from dkronpy.util.tls.outgoing import default_context
@@ -121,6 +123,7 @@ class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
         "Runs the command with the image's /bin/sh instead of its entrypoint. Needed for pipes, > and &&. Write the "
         "command as text, not as a list.",
     ] = False
+    strict: Annotated[bool, STRICT_DESCRIPTION] = False
     entrypoint: Annotated[Command, "Replaces the image's entrypoint."] = ()
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
     volumes: Annotated[
@@ -209,7 +212,7 @@ def build_container_config(options: DockerOptions, env: Mapping[str, str], label
     }
     return {
         "Image": options.image,
-        "Cmd": list(options.command) or None,
+        "Cmd": list(build_shell_words(options.command, strict=options.shell and options.strict)) or None,
         "Entrypoint": list(SHELL_ARGV if options.shell else options.entrypoint) or None,
         "Env": [f"{name}={value}" for name, value in env.items()],
         "User": options.user,

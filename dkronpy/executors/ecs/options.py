@@ -2,6 +2,7 @@
 
 from typing import Annotated, Any, Literal, cast
 
+from dkronpy.core.options.strict import STRICT_DESCRIPTION
 from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import ExecutorOptions
 
@@ -22,6 +23,7 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
         "Runs overrides with the image's /bin/sh. Needed for pipes, > and &&. ECS can't replace an entrypoint, so an "
         "entrypoint must execute its arguments.",
     ] = False
+    strict: Annotated[bool, STRICT_DESCRIPTION] = False
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
     fargate: Annotated[bool, "Runs the task on Fargate. Default: where the cluster puts it."] = False
     subnet: Annotated[tuple[str, ...], "The subnets, for the network mode awsvpc."] = ()

@@ -4,6 +4,7 @@ import re
 from typing import Final
 
 from dkronpy.core.options.shell import SHELL_ARGV
+from dkronpy.core.options.strict_code import build_shell_words
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.ecs.options import EcsOptions, Json
 
@@ -16,7 +17,7 @@ def build_run_request(options: EcsOptions, context: Context, definition: Json) -
     override: Json = {"name": container["name"], "environment": _build_environment(options, context, container)}
     if options.overrides:
         prefix = _shell_prefix(container) if options.shell else ()
-        override["command"] = [*prefix, *options.overrides]
+        override["command"] = [*prefix, *build_shell_words(options.overrides, strict=options.shell and options.strict)]
     request: Json = {
         "cluster": options.cluster,
         "taskDefinition": definition["taskDefinitionArn"],

@@ -9,6 +9,7 @@ from contextlib import aclosing
 from typing import Any, Final
 
 from dkronpy.core.options.shell import SHELL_ARGV
+from dkronpy.core.options.strict_code import build_shell_words
 from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import pod as pods
 from dkronpy.executors.kubernetes.options import KubernetesOptions, PodTemplate
@@ -54,7 +55,8 @@ def build_image_template(options: KubernetesOptions) -> PodTemplate:
     """Return the template for a job that only has an image."""
     container: dict[str, Any] = {"name": "main", "image": options.image}
     if options.command:
-        words = (*SHELL_ARGV, *options.command) if options.shell else options.command
+        words = build_shell_words(options.command, strict=options.shell and options.strict)
+        words = (*SHELL_ARGV, *words) if options.shell else words
         container["command"] = [_escape(word) for word in words]
     limits = {"memory": str(options.mem_limit or ""), "cpu": str(options.cpus or "")}
     container["resources"] = {"limits": {name: limit for name, limit in limits.items() if limit}}

@@ -3,6 +3,7 @@
 import re
 from typing import Annotated, Any, Final, NamedTuple, cast
 
+from dkronpy.core.options.strict import STRICT_DESCRIPTION
 from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Duration, Size
@@ -93,6 +94,7 @@ class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
     image: Annotated[str, "The image, such as alpine:3.20. For more than one container, write a template instead."] = ""
     command: Annotated[Command, "The command and its arguments, which replace the image's entrypoint."] = ()
     shell: Annotated[bool, "Runs the command with the image's /bin/sh. Needed for pipes, > and &&."] = False
+    strict: Annotated[bool, STRICT_DESCRIPTION] = False
     env: Annotated[dict[str, str], "Environment variables, also for the containers of a template."] = {}  # noqa: RUF012
     mem_limit: Annotated[Size, "The most memory that the container may use."] = 0
     cpus: Annotated[float, "How many CPUs the container may use, such as 0.5."] = 0

@@ -3,6 +3,7 @@
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from dkronpy.core.options.strict_code import build_remote_code
 from dkronpy.executors.contract import Executor, missing_package
 from dkronpy.executors.ssh.options import SshOptions, parse_address
 
@@ -22,9 +23,10 @@ class Ssh(Executor[SshOptions]):
 
         options = self.options
         address = parse_address(self.options.host)
+        code = build_remote_code(options.command, hidden=True) if options.shell and options.strict else options.command
         with closing(await connect(address, options)) as connection:
             self.command = RemoteCommand(connection, str(address))
-            await self.command.start(options.command, self.context.env, options.input, shell=options.shell)
+            await self.command.start(code, self.context.env, options.input, shell=options.shell)
             return await self.command.wait_for_exit_code()
 
     async def end(self, grace: float) -> None:

@@ -3,6 +3,7 @@
 import re
 from typing import Annotated, Final, NamedTuple
 
+from dkronpy.core.options.strict import STRICT_DESCRIPTION
 from dkronpy.core.values.placeholders import has_placeholders
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import PrivateKey, Secret
@@ -29,6 +30,7 @@ class SshOptions(ExecutorOptions, frozen=True):
         "Runs the command with the host's /bin/sh. Turn it off for devices that have none, and for keys that allow "
         "only one command.",
     ] = True
+    strict: Annotated[bool, STRICT_DESCRIPTION] = False
 
     def __post_init__(self) -> None:
         if not has_placeholders(self.host):

@@ -26,6 +26,7 @@ _HEADINGS_BY_EFFECT: Final = {
     "broken": "These don't work in this release until you fix them:",
     "disabled": "These are disabled, and need a fix before you enable them:",
     "refused": "These keep working, but are refused in a new job, or when you change that field:",
+    "unchecked_pipe": "These aren't strict, so a failure before a | goes unnoticed. After the upgrade, you can run:",
 }
 _DIFFERENCES_LISTING: Final = Listing(
     Column("TIME", lambda row: format_time(row["at"]), keep_whole=True),

@@ -14,7 +14,9 @@ from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.options.executors import check_executor_config, find_executor, register_from_cluster
 from dkronpy.core.options.hidden_options import find_marker_fields
 from dkronpy.core.options.options import Problems
+from dkronpy.core.options.pipelines import has_pipe
 from dkronpy.core.options.processors import BUILT_IN_PROCESSORS
+from dkronpy.core.options.strict import STRICT, find_shell_text, find_strict_text
 from dkronpy.core.values.fields import SpecError
 from dkronpy.executors import found
 from dkronpy.features.replay.recording import StoredDocuments
@@ -27,6 +29,8 @@ class ViolationEffect(StrEnum):
     """The job would be broken if it were enabled."""
     REFUSED = "refused"
     """It keeps working, but the field is refused when it is changed, and so is a new job that has it."""
+    UNCHECKED_PIPE = "unchecked_pipe"
+    """The job isn't strict, so only the last command of its pipe can fail a run."""
 
 
 class RuleViolation(NamedTuple):
@@ -79,6 +83,7 @@ def _check_job_document(document: dict[str, Any], variables: Collection[str]) ->
         broken = [violation for violation in check_job(parse_job(document)) if violation.field not in settled]
         settled.update(violation.field for violation in broken)
         yield from broken
+        yield from _find_unchecked_pipe(parse_job(document))
     # The packages of other processors need not be installed here.
     processors = {name: each for name, each in (document["processors"] or {}).items() if name in BUILT_IN_PROCESSORS}
     known = ANY_NAMES._replace(variables=variables)
@@ -88,6 +93,13 @@ def _check_job_document(document: dict[str, Any], variables: Collection[str]) ->
         for each in errors
         if each[0] not in settled
     )
+
+
+def _find_unchecked_pipe(job: Job) -> Iterator[RuleViolation]:
+    text = find_shell_text(job.executor, job.executor_config)[1]
+    if has_pipe(text) and not find_strict_text(job.executor, job.executor_config):
+        fix = f"dkron job edit {job.name} --set executor_config.{STRICT}=true"
+        yield RuleViolation("job", job.name, ViolationEffect.UNCHECKED_PIPE, "", fix)
 
 
 def _errors_of(parse: Callable[[], object]) -> Problems:

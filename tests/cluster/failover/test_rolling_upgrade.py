@@ -28,6 +28,15 @@ OLD, NEW = RELEASES[-1].name, __version__
 KEY = "cm9sbGluZy11cGdyYWRlLW9mLWRrcm9ucHktMzJieXQ="
 TICKS = ({"server": "true:1"}, {"node": "a1"}, {"node": "branch"})
 """The tags of the jobs that fire every second."""
+STRICT_JOBS = {
+    "strict-line": ("echo a | cat", ("success", "a\n")),
+    "strict-bash": ("set -euo pipefail\nif [[ a = a ]]; then echo a; fi", ("success", "a\n")),
+    "strict-stop": (
+        ":\nfalse | cat\necho on",
+        ("failed", "dkron: line 2 stopped the script with exit code 1 (parts: 1 0; last command: cat)\n"),
+    ),
+}
+"""The commands of jobs that the new release saves, and their results on a node of the old one."""
 MISUNDERSTANDING = re.compile(r"invalid message|(message|handshake) can't be read|is not dkronpy's|by a newer release")
 
 
@@ -156,6 +165,17 @@ def results(server: ClusterNode, job: str) -> list[tuple[str, str]]:
     return [(run["state"], run["output"]) for run in server.call("GET", f"/v1/jobs/{job}/executions")]
 
 
+def run_once(server: ClusterNode, job: str) -> tuple[str, str]:
+    before = len(results(server, job))
+    server.call("POST", f"/v1/jobs/{job}", {})
+
+    def find_result() -> tuple[str, str] | None:
+        found = results(server, job)
+        return found[0] if len(found) > before and found[0][0] in ("success", "failed") and found[0][1] else None
+
+    return until(find_result, 120, f"{job} has ended")
+
+
 def test_each_fire_runs_once_during_an_upgrade_and_a_downgrade(make_cluster, witness, tmp_path):
     old_source = unpack_last_release(tmp_path)
     cluster = make_cluster(agents=1, store=None, options=[f"--encrypt={KEY}"])
@@ -167,13 +187,18 @@ def test_each_fire_runs_once_during_an_upgrade_and_a_downgrade(make_cluster, wit
     for node in (*cluster.agents, *(server for server in cluster.servers if server is not leader), leader):
         upgrade.replace(node, NEW)
     upgrade.end_work("upgrade", waiting_run)
+    for name, (command, _) in STRICT_JOBS.items():
+        cluster.any().call("POST", "/v1/jobs", {"name": name, "command": command, "tags": {"node": "a1"}})
 
     # The agents go back too, because no new leader has had old agents yet.
     waiting_run = upgrade.begin_work("downgrade")
     returning = cluster.follower()
     for node in (returning, *cluster.agents):
         upgrade.replace(node, OLD)
+    for name, (_, result) in STRICT_JOBS.items():
+        assert run_once(cluster.wait_for_leader(), name) == result
     upgrade.hand_lead_to(returning)
+    assert run_once(returning, "strict-line") == STRICT_JOBS["strict-line"][1]
     upgrade.end_work("downgrade", waiting_run)
 
     end = int(time.time()) + 2

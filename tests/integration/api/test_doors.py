@@ -44,13 +44,16 @@ ONLY_BACKUPS = split(REFUSED, REFUSED) | {"restore": {}, "import": {}}
 
 
 TABLE = {
-    "short command": ({"command": "date | wc"}, everywhere(shell(command="date | wc", shell="true"))),
+    "short command": ({"command": "date | wc"}, everywhere(shell(command="date | wc", shell="true", strict="true"))),
     "short list": ({"command": ["date", "-u"], "timeout": "5 min"}, everywhere(shell(command="date -u", timeout="5m"))),
     "short call": (
         {"url": "http://a/", "body": {"n": 1}},
         everywhere({"executor": "http", "executor_config": {"url": "http://a/", "method": "POST", "body": '{"n":1}'}}),
     ),
-    "short script": ({"script": "date\n", "cwd": "/srv"}, everywhere(shell(script="date\n", cwd="/srv"))),
+    "short script": (
+        {"script": "date\n", "cwd": "/srv"},
+        everywhere(shell(script="date\n", cwd="/srv", strict="true")),
+    ),
     "short form's nodes": ({"script": "date\n"}, everywhere({"every_node": False})),
     "long form's nodes": (shell(command="date"), split({"every_node": False}, {"every_node": True})),
     "command in both places": (
@@ -59,11 +62,11 @@ TABLE = {
     ),
     "several lines": (
         shell(command="a\nb", shell="true"),
-        split(shell(command="set -e\na\nb", shell="true"), shell(command="a\nb", shell="true")),
+        split(shell(command="a\nb", shell="true", strict="true"), shell(command="a\nb", shell="true")),
     ),
     "several short lines": (
         {"command": "a\nb"},
-        everywhere(shell(command="set -e\na\nb", shell="true")),
+        everywhere(shell(command="a\nb", shell="true", strict="true")),
     ),
     "variable for a shell": (
         {"executor": "http", "executor_config": {"method": "GET", "url": "http://a/$RUN_ID"}},
@@ -173,7 +176,12 @@ async def test_a_short_job_without_a_schedule_is_manual(api):
 async def test_a_patch_takes_the_short_form(api):
     await create(api, "a", executor_config={"command": "date", "cwd": "/srv", "env": "A=1"})
     patched = await send(api, "patch", {"name": "a", "command": "date | wc", "cwd": None, "env": {"B": 2}})
-    assert patched["executor_config"] == {"command": "date | wc", "shell": "true", "env": '{"A":"1","B":"2"}'}
+    assert patched["executor_config"] == {
+        "command": "date | wc",
+        "shell": "true",
+        "strict": "true",
+        "env": '{"A":"1","B":"2"}',
+    }
     assert patched["schedule"] == "@every 10s"
 
 

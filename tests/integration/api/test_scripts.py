@@ -18,12 +18,12 @@ JOB = {"name": "a", "schedule": "@daily"}
 
 async def test_a_top_level_script_is_stored_patched_and_found(api: TestClient) -> None:
     created = await (await api.post("/v1/jobs", json={**JOB, "script": "date\n"})).json()
-    assert (created["executor"], created["executor_config"]) == ("shell", {"script": "date\n"})
+    assert (created["executor"], created["executor_config"]) == ("shell", {"script": "date\n", "strict": "true"})
     assert "warnings" not in created
     patched = await (await api.patch("/v1/jobs/a", json={"script": "export PGPASSWORD=hunter22\npg_dump\n"})).json()
     assert [warning["field"] for warning in patched["warnings"]] == ["executor_config.script"]
     (found,) = await (await api.get("/v1/jobs?search=pg_dump&scripts=false")).json()
-    assert found["executor_config"] == {}
+    assert found["executor_config"] == {"strict": "true"}
 
 
 @pytest.mark.parametrize(

@@ -84,7 +84,7 @@ def test_job_update_changes_only_what_its_options_name(agent: Agent) -> None:
 
     stored = agent.get("/v1/jobs/u")
     assert [stored[key] for key in ("schedule", "parent_job", "tags", "owner")] == ["@yearly", "", {"c": "d"}, "ann"]
-    assert stored["executor_config"] == {"command": "a && b", "shell": "true", "env": "A=1"}
+    assert stored["executor_config"] == {"command": "a && b", "shell": "true", "strict": "true", "env": "A=1"}
     assert stored["retry"]["on"] == "any"
 
     dkron("job", "update", "u", "--set", "executor_config.env.B=2")

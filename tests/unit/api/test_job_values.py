@@ -114,42 +114,6 @@ def test_env_refers_to_other_variables_unless_it_is_stored_or_foreign():
     assert save(**fields, old=old).executor_config == old.executor_config
 
 
-@pytest.mark.parametrize(
-    ("text", "stops"),
-    [
-        ("a\nb", True),
-        ("# don't\na\n\nb || echo failed with $?\n", True),
-        ("trap 'echo $?' EXIT\na", True),
-        ("set -u\na", True),
-        ("a \\\n  --b\n# c\n", False),
-        ("#!/bin/sh\na\nb", False),
-        ("set -euo pipefail\na", False),
-        ("set -o pipefail -e\na", False),
-        ("a\nset +e\nb", False),
-        ("a\nif [ $? -ne 0 ]; then b; fi", False),
-        ("a; code=$?\nb", False),
-    ],
-)
-def test_several_lines_stop_at_the_first_failure(text, stops):
-    for option, fields in (
-        ("command", {"command": text}),
-        ("script", {"script": text}),
-        ("command", hosted("ssh", host="a", command=text.removeprefix("#!/bin/sh\na\n"))),
-        ("command", hosted("docker", image="a", command=text, shell=True)),
-    ):
-        job = save(**fields)
-        assert job.executor_config[option].startswith("set -e\n") == stops
-        assert save(**fields, old=job) == save(**job.to_document(), old=job) == job
-
-
-@pytest.mark.parametrize("dialect", [Dialect.DKRON, Dialect.FOREIGN, Dialect.BACKUP])
-def test_foreign_and_stored_lines_keep_their_meaning(dialect):
-    old = save(dialect, **hosted("shell", command="a\nb", shell=True))
-    assert save(command="a\nb", timeout="1m", old=old).executor_config["command"] == "a\nb"
-    assert save(command="a\nc", old=old).executor_config["command"] == "set -e\na\nc"
-    assert save(command="a\nc", intended="command").executor_config["command"] == "a\nc"
-
-
 @pytest.mark.parametrize(("fields", "is_new"), [({"url": "http://a/{{var: ID}}"}, False)])
 def test_the_last_release_runs_no_job_that_it_would_misread(fields, is_new):
     job = save(**fields)

@@ -23,6 +23,7 @@ from dkronpy.core.model.references import find_references
 from dkronpy.core.model.unknown_fields import inspect_record
 from dkronpy.core.options.hidden_options import HIDDEN_MARKER, find_marker_fields
 from dkronpy.core.options.option_texts import options_as_text
+from dkronpy.core.options.strict import with_explicit_way
 from dkronpy.core.values.differences import flatten_fields
 from dkronpy.core.values.document import Document, writable_fields
 from dkronpy.core.values.fields import SpecError, parse_document
@@ -136,7 +137,9 @@ def _export_job(context: CommandContext, shown: Any, job: Job, *, mask: bool) ->
         return {name: HIDDEN_MARKER if f"{path}.{name}" in passwords else value for name, value in options.items()}
 
     fields = get_editable_fields(shown)
-    fields["executor_config"] = hide("executor_config", {name: _unfold(job, name) for name in job.executor_config})
+    config: Json = {**with_explicit_way(job.executor, job.executor_config)}
+    config |= {name: _unfold(job, name) for name in job.executor_config}
+    fields["executor_config"] = hide("executor_config", config)
     fields["processors"] = {name: hide(f"processors.{name}", options) for name, options in job.processors.items()}
     document = _shorten(fields, Job)
     fix = "is hidden, because it seems to hold a password: use dkron secret set, and write {{secret: NAME}}"

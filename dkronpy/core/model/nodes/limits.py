@@ -15,7 +15,7 @@ from dkronpy.core.options.executors import BUILT_IN_EXECUTORS
 from dkronpy.core.options.options import ExecutorConfigError
 from dkronpy.core.options.script import find_file_option
 from dkronpy.core.options.shell import SHELL_ARGV, SHELL_DESCRIPTION, parse_shell
-from dkronpy.core.options.stopping import STOP_LINE
+from dkronpy.core.options.strict import STOP_LINE
 from dkronpy.core.values.words import split_shell_words
 
 # ---- An entry of `allow-commands`: variables that the job may set, the program, and its arguments.

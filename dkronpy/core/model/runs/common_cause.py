@@ -42,6 +42,8 @@ _CONTINUATION_PATTERN: Final = r"\r?\n\t(?=Is the server running |TCP/IP connect
 """libpq spreads a message over several lines."""
 _TRAILER_PATTERN: Final = (
     r"$|exit status \d+$|make(?:\[\d+\])?: \*\*\* "
+    # A strict job's shell
+    r"|dkron: (?:line \d+|a command) stopped the script |dkron: this shell has no "
     # Java. A cause without a host is skipped, because the exception that wraps it may name the host.
     r"|\s+at |\s+\.\.\. \d+ (?:more|common frames omitted)$"
     r"|Caused by: java\.net\.(?:Connect|NoRouteToHost|SocketTimeout)Exception: [A-Za-z ()]+$"

@@ -173,6 +173,10 @@ def explain_failure(execution: Execution) -> str:
         return execution.error
     if execution.check:  # the status of a Nagios check, such as "critical"
         return f"{execution.check} (exit code {code})"
+    return describe_exit_code(code)
+
+
+def describe_exit_code(code: int) -> str:
     meaning = _EXIT_CODE_TEXTS.get(code) or describe_signal(code)
     return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"
 

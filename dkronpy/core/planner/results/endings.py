@@ -13,6 +13,7 @@ from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
+from dkronpy.core.model.runs.stops import is_stop_explanation
 from dkronpy.core.options.checks import is_check
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.hooks import RunEnding
@@ -103,7 +104,8 @@ def _apply_result(scheduler: SchedulerState, batch: Batch, report: ExecutionEnde
             and report.state is ExecutionState.FAILED
             and report.exit_code in job.nothing_to_do
         ):
-            report = replace(report, state=ExecutionState.SUCCESS)
+            error = "" if is_stop_explanation(report.error) else report.error
+            report = replace(report, state=ExecutionState.SUCCESS, error=error)
         returned = scheduler.runs[execution.job, execution.run_id].returned_chars if report.data else 0
         result = with_result(execution, report, returned_chars=returned, job_is_check=_is_check(scheduler, execution))
         if is_idle and result.success:

@@ -20,6 +20,7 @@ from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.common_cause import EXAMINED_TAIL_BYTES, SEARCHED_TAIL_BYTES, find_error_line
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_execution_id
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR, describe_signal
+from dkronpy.core.model.runs.stops import is_stop_explanation
 from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
@@ -252,7 +253,8 @@ def _is_cancelled_retry(execution: Execution) -> bool:
 
 def _find_error_line(execution: Execution, output: bytes) -> str:
     """Return the output line that says why the execution failed. A killed program had no chance to write one."""
-    if execution.state is not ExecutionState.FAILED or execution.error or describe_signal(execution.exit_code or 0):
+    is_explained = execution.error and not is_stop_explanation(execution.error)
+    if execution.state is not ExecutionState.FAILED or is_explained or describe_signal(execution.exit_code or 0):
         return ""
     if not execution.check:
         return to_single_line(find_error_line(output))

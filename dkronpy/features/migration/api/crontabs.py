@@ -15,6 +15,7 @@ from dkronpy.api.jobs.admission import Door, admit_one
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.schedules import FireSchema, describe_schedule, next_fires
 from dkronpy.core.model.auth.roles import Permission
+from dkronpy.core.options.strict import with_explicit_way
 from dkronpy.core.planner.timing.fires import compile_schedule
 from dkronpy.core.schedule.zones import get_zone
 from dkronpy.core.values.fields import SpecError
@@ -127,7 +128,5 @@ class CrontabRoutes(ContextResource, tag="jobs"):
 
 
 def _as_written(job: dict[str, Any]) -> dict[str, Any]:
-    """Return a line's job so that it gets no `set -e` when the dashboard saves it: cron goes on after a failure."""
-    if "\n" not in job.get("executor_config", {}).get("command", ""):
-        return job
-    return job | {"intended": [*job.get("intended", ()), "executor_config.command"]}
+    """Return a line's job so that the dashboard doesn't save it as strict: cron goes on after a failure."""
+    return job and job | {"executor_config": with_explicit_way(job["executor"], job["executor_config"])}

@@ -90,7 +90,7 @@ def test_a_command_and_a_script_are_not_mixed_and_a_deleted_job_comes_back(dashb
     browser.click("button", "Create it again")
     browser.shows("vanishing was created.")
     options = server.call("GET", "/v1/jobs/vanishing")["executor_config"]
-    assert options == {"command": "date", "shell": "true", "cwd": "/srv"}
+    assert options == {"command": "date", "shell": "true", "strict": "true", "cwd": "/srv"}
 
 
 def test_an_edit_follows_a_job_that_is_renamed_meanwhile(dashboard: Dashboard) -> None:

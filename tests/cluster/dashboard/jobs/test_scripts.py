@@ -98,7 +98,7 @@ def test_without_the_editor_there_is_a_textarea(dashboard: Dashboard) -> None:
     browser.find("textarea.script-plain[aria-invalid]")
     assert browser.refused(400) == 1
     browser.fill("textarea.script-plain", "date\n")
-    assert create(dashboard, "plain-script") == {"script": "date\n"}
+    assert create(dashboard, "plain-script") == {"script": "date\n", "strict": "true"}
 
 
 def test_a_script_as_the_first_job(dashboard: Dashboard, make_agent: Callable[..., Agent]) -> None:

@@ -51,11 +51,18 @@ def stored(client, apply):
         (
             "command: date | wc, env: {V: 1.10}, cwd: /srv, timeout: 5 min",
             "shell",
-            {"command": "date | wc", "shell": "true", "env": '{"V":"1.10"}', "cwd": "/srv", "timeout": "5m"},
+            {
+                "command": "date | wc",
+                "shell": "true",
+                "strict": "true",
+                "env": '{"V":"1.10"}',
+                "cwd": "/srv",
+                "timeout": "5m",
+            },
         ),
         ("command: [echo, a b]", "shell", {"command": "echo 'a b'"}),
         ("command: date, executor_config: {shell: false}", "shell", {"command": "date", "shell": "false"}),
-        ("script: date, timeout: 1h", "shell", {"script": "date", "timeout": "1h"}),
+        ("script: date, timeout: 1h", "shell", {"script": "date", "strict": "true", "timeout": "1h"}),
         ("executor: shell, executor_config: {command: date}", "shell", {"command": "date"}),
         (
             "url: 'http://a.test', executor_config: {expectCode: 204}",
@@ -96,8 +103,8 @@ def test_defaults(stored):
         ("@daily", 0),
         ("", 2),
     ]
-    assert jobs["plain"]["executor_config"].keys() == {"command", "shell", "env", "timeout"}
-    assert jobs["own"]["executor_config"] == {"script": "id", "env": '{"A":"1","B":"3"}'}
+    assert jobs["plain"]["executor_config"].keys() == {"command", "shell", "strict", "env", "timeout"}
+    assert jobs["own"]["executor_config"] == {"script": "id", "strict": "true", "env": '{"A":"1","B":"3"}'}
     assert jobs["call"]["executor_config"].keys() == {"url", "method", "headers", "timeout"}
 
 

@@ -5,6 +5,7 @@ import { BLANK, EXECUTORS, REQUEST } from './fields.js';
 import { Options } from './options.js';
 import { CommandOrScript } from './script/source.js';
 import { TryButton } from './script/trial.js';
+import { Strict } from './strict.js';
 
 /** The executors to choose from: those that some node has, and the job's own. */
 function choicesOf(executors, chosen) {
@@ -32,5 +33,6 @@ export function Command({ form, trial }) {
     ${draft.executor === 'shell' && html`<${CommandOrScript} form=${form} />`}
     ${REQUEST.filter((field) => field.when(draft)).map((field) => html`<${Field} key=${field.path} form=${form} field=${field} />`)}
     ${executor && html`<${Options} form=${form} path="executor_config" options=${executor.options.filter((option) => option.required)} />`}
+    <${Strict} form=${form} />
   </div>`;
 }

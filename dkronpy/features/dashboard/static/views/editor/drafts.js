@@ -4,6 +4,7 @@ import { takePasted } from '../start/paste.js';
 import { BLANK } from './fields.js';
 import { oneNode } from './node-tags.js';
 import { cleanScript } from './script/text.js';
+import { hasShellText } from './strict.js';
 
 /** A new job runs on one node, and follows the clock of whoever writes it. @param {AbortSignal} signal */
 export async function freshJob(signal) {
@@ -21,8 +22,11 @@ const ORIGIN = /^(imported_|recorded_with$|nrpe_command$)/;
 /** @param {any} job */
 const ownMetadata = (job) => Object.fromEntries(Object.entries(job.metadata ?? {}).filter(([key]) => !ORIGIN.test(key)));
 
+/** Without the option, the copy would become strict. @param {any} job */
+const sameWay = (job) => hasShellText(job) && { executor_config: { strict: 'false', ...job.executor_config } };
+
 /** A copy of a job, without what identifies that one, and outside its chain. @param {any} job */
-export const cloneOf = (job) => ({ ...job, ...pick(BLANK, ['chain', 'first_step', 'on']), name: `${job.name}-copy`, displayname: '', metadata: ownMetadata(job), hash_id: job.hash_id === job.name ? '' : job.hash_id });
+export const cloneOf = (job) => ({ ...job, ...sameWay(job), ...pick(BLANK, ['chain', 'first_step', 'on']), name: `${job.name}-copy`, displayname: '', metadata: ownMetadata(job), hash_id: job.hash_id === job.name ? '' : job.hash_id });
 
 /** A step that runs after a job. It belongs to the same chain, folder and team, runs in the same place, and notifies the same people. @param {any} parent @param {AbortSignal} signal */
 export async function stepAfter(parent, signal) {

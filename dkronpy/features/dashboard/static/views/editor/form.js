@@ -27,7 +27,7 @@ export function useDraft(start, editing, pasted = false) {
   });
   const forget = (path) => drop((field) => within(field, path) || within(path, field));
   return {
-    draft, editing, errors, attempt, release, forget, names: {},
+    start, draft, editing, errors, attempt, release, forget, names: {},
     change(path, value) {
       setDraft((old) => withValue(old, path, value));
       forget(path);

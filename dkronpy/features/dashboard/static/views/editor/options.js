@@ -5,6 +5,7 @@ import { Field } from './field.js';
 import { isTrue, valueAt } from './fields.js';
 import { Fold } from './fold.js';
 import { Secret } from './secret.js';
+import { hasShellText } from './strict.js';
 
 const HIDDEN = '{{secret: (hidden)}}';
 const EXAMPLES = { duration: 'Such as 10m.', size: 'Such as 512MB.', list: 'One per line.' };
@@ -69,7 +70,7 @@ export function Options({ form, path, options, has }) {
 
 /** The options that an executor can do without, folded away. */
 export function FurtherOptions({ form, options }) {
-  const further = options.filter((option) => !option.required);
+  const further = options.filter((option) => !option.required && !(option.name === 'strict' && hasShellText(form.draft)));
   const set = further.filter(({ name }) => textOf(form.draft.executor_config?.[name]) !== '');
   const names = (some) => some.map(({ name }) => wordsOf(name).toLowerCase()).join(', ');
   return further.length > 0 && html`<${Fold} title="Options" words=${set.length ? `with ${names(set)}` : names(further.slice(0, 4))} set=${set.length > 0}

@@ -75,7 +75,7 @@ function JobFacts({ job }) {
   const details = Object.fromEntries(Object.entries(job.metadata ?? {}).filter(([, value]) => !addressIn(value)));
   const elsewhere = job.executor === 'external';
   const fires = job.schedules.length > 0 || !['', '@manually'].includes(job.schedule);
-  const { env, env_file: file, cwd, su, timeout } = job.executor_config ?? {};
+  const { env, env_file: file, cwd, su, timeout, strict } = job.executor_config ?? {};
   const code = (text) => text && html`<code>${text}</code>`;
   const moment = (time) => time && show(time, 'full', job.timezone) + (clock.value === 'viewer' ? inZone(VIEWER, homeOf(job)) : '');
   const variables = variablesIn(env);
@@ -91,6 +91,7 @@ function JobFacts({ job }) {
     ['Nothing to do', job.nothing_to_do.length > 0 && `on exit code ${job.nothing_to_do.join(' or ')}`],
     ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : job.executor !== 'shell' && job.executor],
     [TITLES[job.executor] ?? 'Options', !elsewhere && !scriptOf(job) && html`<${Command} job=${job} />`],
+    ['Strict', job.executor === 'shell' && strict === 'true' && !/^\s*#!/.test(scriptOf(job) || job.executor_config.command) && 'stops at the first failure'],
     ['Directory', code(cwd)],
     ['User', su],
     ['Variables', variables ? Object.keys(variables).length > 0 && pairs(variables) : code(env)],

@@ -3,6 +3,7 @@ import { html, useRef } from '../../../lib.js';
 import { attempt } from '../../../parts/dialog.js';
 import { Field } from '../field.js';
 import { hasScript, isTrue } from '../fields.js';
+import { isStrict } from '../strict.js';
 import { cleanScript, interpreterFor, interpreterOf, isScript } from './text.js';
 
 const FIRST_LINES = '#!/usr/bin/env bash\nset -euo pipefail\n\n';
@@ -15,7 +16,7 @@ async function readScript(file) {
   const text = await file.text();
   if (text.includes('\0') || text.includes('\ufffd')) throw new Error(`${file.name} is not a text in UTF-8.`);
   const interpreter = interpreterFor(file.name);
-  if (interpreter && !isScript(text)) throw new Error(`${file.name} has no #! line, so /bin/sh would run it. Begin it with a line such as #!/usr/bin/env ${interpreter}.`);
+  if (interpreter && !isScript(text)) throw new Error(`${file.name} has no #! line, so a shell would run it. Begin it with a line such as #!/usr/bin/env ${interpreter}.`);
   return cleanScript(text);
 }
 
@@ -59,7 +60,7 @@ export function CommandOrScript({ form }) {
       ${scripted && html`<${Field} form=${form} field=${{
         path: 'executor_config.script', label: 'Script', unseen: true, kind: 'script', required: true, focused: pasted.current, write: writeScript,
         also: form.faults('executor_config.command'), // to the server, an empty script is a missing command
-        help: html`It runs with <code>${interpreterOf(script).slice(0, 80)}</code>.${!script.startsWith('#!') && ' A first line with #! chooses another interpreter.'}`,
+        help: html`It runs with <code>${!isScript(script) && isStrict(form) ? 'bash' : interpreterOf(script).slice(0, 80)}</code>.${!script.startsWith('#!') && ' A first line with #! chooses another interpreter.'}`,
       }} />`}
     </div>
     ${!scripted && html`<${Field} form=${form} field=${{ path: 'executor_config.shell', label: 'Run in a shell (pipes, variables, several lines)', flag: { on: 'true' }, shown: String(isTrue(shell)) }} />`}`;
