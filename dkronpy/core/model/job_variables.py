@@ -10,6 +10,7 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
 from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, FAILED_STEP_VARIABLE, HARMLESS_VARIABLES
 from dkronpy.core.options import executors
+from dkronpy.core.options.command_words import describe_lost_variables
 from dkronpy.core.options.option_places import find_places
 from dkronpy.core.options.options import FieldProblem, OptionType, option_types
 from dkronpy.core.values.environment import NODE_VARIABLES, parse_environment
@@ -21,7 +22,7 @@ from dkronpy.core.values.placeholders import (
     placeholder,
     placeholder_name,
 )
-from dkronpy.core.values.places import TABLE, Source
+from dkronpy.core.values.places import TABLE, Place, Source
 
 VALUE_OBJECT_PATTERN: Final = re.compile(r'\{"(var|secret|file)":"([^"\\{}]{1,4096}+)"\}')
 """What `{var: NAME}` in an object is stored as, unless it becomes a placeholder."""
@@ -162,4 +163,7 @@ def _find_refused_values(job: Job) -> Iterator[FieldProblem]:
             source = Source.SECRET if match["secret"] else Source.FILE
         rule = TABLE[place][source]
         if rule.refusal and not (rule.write and field in job.intended):
-            yield field, f"{match[0][:200]} {rule.refusal.format(name=name[:200])}"
+            refusal = f"{match[0][:200]} {rule.refusal.format(name=name[:200])}"
+            executor = executors.find_executor(job.executor)
+            more = describe_lost_variables(executor, job.executor_config, option) if executor else ""
+            yield field, f"{refusal}, and {more}" if more and place is Place.SHELL_CODE else refusal

@@ -4,10 +4,11 @@ import re
 from collections.abc import Callable, Container, Iterator
 from typing import Final
 
+from dkronpy.core.model.command_values import find_command_mistake
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_variables import VALUE_OBJECT_PATTERN, fillable_options, is_run_variable, list_documents
 from dkronpy.core.options import executors
-from dkronpy.core.options.option_places import is_read_by_shell
+from dkronpy.core.options.command_words import is_read_by_shell
 from dkronpy.core.options.options import FieldProblem
 from dkronpy.core.values.placeholders import placeholder, without_placeholders
 
@@ -38,6 +39,9 @@ def find_near_misses(job: Job, cluster: Container[str] = (), secrets: Container[
         return
     fillable, documents = fillable_options(job), dict(list_documents(job))
     for option, written in job.executor_config.items():
+        if mistake := find_command_mistake(job, description, option, is_known):
+            yield f"executor_config.{option}", mistake
+            continue
         text = without_placeholders(written, " ")
         if not ("{" in text or "$" in text):
             continue

@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, cast
 
 from dkronpy.core.options import executors
-from dkronpy.core.options.container_commands import find_shell_option, keep_shell_command_whole
+from dkronpy.core.options.command_words import is_read_by_shell
+from dkronpy.core.options.container_commands import keep_shell_command_whole
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import OptionType, PluginDescription, option_types
 from dkronpy.core.options.shell import ShellConfig
@@ -19,7 +20,6 @@ from dkronpy.core.values.places import Place
 _CONTENT_OPTIONS: Final = BODY_OPTIONS | {"headers", "key", "message.base64Body", "message.messageId", "orderingKey"}
 """The options that carry any text. In all others, such as an image or a topic, punctuation has a meaning."""
 _ADDRESS_PATTERN: Final = re.compile(r"(?:hosts?|address|endpoint|server|file)$", re.IGNORECASE)
-_INLINE_SHELL_PATTERN: Final = re.compile(r"\b(?:ba|da|a|z|k)?sh\W+-[a-z]*c\b")
 _NAME: Final = Layout(Place.NAME)
 
 
@@ -37,7 +37,7 @@ def _find_layout(executor: PluginDescription, config: Mapping[str, str], option:
     type = option_types(executor).get(option)
     if (executor.name, option) == ("sql", "statement"):
         return Layout(Place.SQL)
-    if is_read_by_shell(executor, config, option):
+    if is_read_by_shell(executor, config, option, text):
         return Layout(Place.SHELL_CODE)
     if type is OptionType.KEY or _ADDRESS_PATTERN.search(option):
         return layouts.ADDRESS
@@ -48,15 +48,6 @@ def _find_layout(executor: PluginDescription, config: Mapping[str, str], option:
     if type in (OptionType.MAP, OptionType.SECRET) or option in _CONTENT_OPTIONS:
         return layouts.of_body(text)
     return layouts.SERVICE_URL if option == "url" and not text.startswith("sqlite:") else _NAME
-
-
-def is_read_by_shell(executor: PluginDescription, config: Mapping[str, str], option: str) -> bool:
-    """Whether a shell reads the option, and expands `$NAME` in it."""
-    if (executor.name, option) == ("ssh", "command") or option == find_shell_option(executor.name, config):
-        return True
-    is_command = option_types(executor).get(option) is OptionType.COMMAND or option == "overrides"
-    words = f"{config.get('entrypoint', '')} {config.get(option, '')}"
-    return is_command and _INLINE_SHELL_PATTERN.search(words) is not None
 
 
 def map_texts(value: object, change: Callable[[str], str]) -> object:
