@@ -20,8 +20,9 @@ STOPS = {
         "line 2 failed with exit code 3 in `sh -c 'exit 3'`: sh -c 'exit 3' | gzip >/dev/null"
     ),
     "cd /missing; echo on": "line 1 failed with exit code 1 in `cd /missing`: cd /missing; echo on",
-    "# $? isn't read\nn=$(grep -c $HOME /dev/null)\necho on": (
-        "line 2 failed with exit code 1: n=$(grep -c $HOME /dev/null)"
+    "# $? isn't read\nn=$(expr $HOME = 1)\necho on": ("line 2 failed with exit code 1: n=$(expr $HOME = 1)"),
+    "echo a | grep b | cat\necho on": (
+        "line 1 failed with exit code 1 (grep found no line) in `grep b`: echo a | grep b | cat"
     ),
     "true |\n  false \\\n  -x |\n  cat\necho on": "line 2 failed with exit code 1 in `false -x`: true | false -x | cat",
     "f() {\n  false\n}\nf\necho on": "line 2 failed with exit code 1: false",
@@ -34,6 +35,7 @@ STOPS = {
     "yes | false\necho on": "line 1 failed with exit code 1 in `false`: yes | false",
 }
 STOPS_ON_NODE = {
+    "n=$(grep -c a /dev/null)": "line 1 failed with exit code 1 (grep found no line): n=$(grep -c a /dev/null)",
     ":\nn=$(false | wc -l)\necho on": "line 2 failed with exit code 1 in `false`: n=$(false | wc -l)",
     "echo a | while read x; do\n  :\n  false\ndone\necho on": "line 3 failed with exit code 1: false",
     "(\n  cd /missing\n  echo on\n)": "line 2 failed with exit code 1: cd /missing",

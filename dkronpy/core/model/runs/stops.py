@@ -70,7 +70,10 @@ def explain_stop(text: str, reports: str) -> str:
         place = f" in part {report.culprit + 1} of the pipe" if len(report.parts) > 1 else ""
     if code == _BROKEN_PIPE:
         return f"line {number} failed with exit code {code}{place}: {_shorten(shown, 85)}. {_BROKEN_PIPE_ADVICE}"
-    failure = f"line {number} failed with {describe_exit_code(code)}{place}"
+    # grep says nothing itself, and it is the most common reason why a script that used to go on stops.
+    has_no_match = code == 1 and pipeline and text.startswith(("grep ", "egrep "), pipeline[report.culprit].start)
+    result = "exit code 1 (grep found no line)" if has_no_match else describe_exit_code(code)
+    failure = f"line {number} failed with {result}{place}"
     return f"{failure}: {_shorten(shown, 150)}" if shown else failure
 
 
