@@ -123,6 +123,13 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
         NUMBER + ";" * 99_000,
     )
     yield "commands", [options("shell", command=command) for command in commands]
+    words = (
+        "sh -c a " + "{{var: RUN_ID}} " * 6000,
+        "sh " + "-o sh " * 16_000,
+        "su " * 30_000,
+        "a -" + "c" * 99_000 + "!",
+    )
+    yield "words of containers", [options("docker", image="a", command=f"{text} {{{{var: RUN_ID}}}}") for text in words]
     variables = ("A=" + "$a" * 49_000, "A=1" + " a=b" * 24_000, "{{" * 49_000)
     yield "environments", [options("shell", command="true", env=env) for env in variables]
     blanks = " " * 99_000

@@ -11,10 +11,8 @@ from dkronpy.core.model.runs.variables import AUTOMATIC_VARIABLES, HARMLESS_VARI
 from dkronpy.core.options.command_words import (
     describe_lost_variables,
     find_doubtful_words,
-    find_shell_code,
-    is_read_by_shell,
     is_ssh,
-    list_words,
+    read_command,
 )
 from dkronpy.core.options.container_commands import find_shell_option
 from dkronpy.core.options.options import PluginDescription
@@ -29,12 +27,12 @@ def find_command_mistake(job: Job, executor: PluginDescription, option: str, is_
     config = job.executor_config
     if option == find_shell_option(job.executor, config):
         return ""
-    words = list_words(executor, config, option)
+    command = read_command(executor, config, option)
     if fix := describe_lost_variables(executor, config, option):
         own: dict[str, str] = {}
         with suppress(ValueError):  # The check of the options reports it.
             own = parse_environment(config.get("env") or "{}")
-        code = " ".join(find_shell_code(words)) if words else config[option]
+        code = " ".join(sorted(command.code)) if command.words else config[option]
         for name in _REFERENCE_PATTERN.findall(code):
             if is_known(name) or name in own:
                 return f"${name[:80]} would be empty: {fix}{_or_intended(option, 'the variable does arrive')}"
@@ -45,9 +43,9 @@ def _find_doubtful_inputs(
     job: Job, executor: PluginDescription, option: str, is_known: Callable[[str], bool]
 ) -> Iterator[str]:
     config = job.executor_config
-    words = list_words(executor, config, option)
-    own = list_words(executor, {option: config[option]}, option)
-    for word in filter(own.__contains__, find_doubtful_words(words)):
+    words, code = read_command(executor, config, option)
+    own = frozenset(read_command(executor, {option: config[option]}, option).words)
+    for word in () if code else filter(own.__contains__, find_doubtful_words(words)):
         for name in (*find_variable_names(word), *_REFERENCE_PATTERN.findall(word)):
             if is_known(name) and _may_have_any_text(job, name):
                 shown = placeholder("var", name)
@@ -56,9 +54,9 @@ def _find_doubtful_inputs(
                     fix = f'write "${name}", and {describe_lost_variables(executor, config, option)}'
                 problem = f"{name} is in a word that a program may run as code: {fix}"
                 yield f"{problem}. If it is only text, write {shown}, and intended: [executor_config.{option}]"
-    if find_shell_code(words):  # The check for near misses leaves such a command to the shell.
-        for word in own:
-            for name in () if is_read_by_shell(executor, config, option, word) else _REFERENCE_PATTERN.findall(word):
+    if code:  # The check for near misses leaves such a command to the shell.
+        for word in sorted(own - code):
+            for name in _REFERENCE_PATTERN.findall(word):
                 if is_known(name):
                     fix = f"write {placeholder('var', name)}{_or_intended(option, 'it is plain text')}"
                     yield f"${name} is outside the shell's code, and would be sent as it is written: {fix}"

@@ -1,16 +1,17 @@
 """Says which words of a hosted executor's command are code. An input in such a word could run any command."""
 
+import functools
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from dkronpy.core.options.container_commands import find_shell_option
-from dkronpy.core.options.options import OptionType, PluginDescription, option_types
+from dkronpy.core.options.options import OptionType, PluginDescription, PluginOption, option_types
 from dkronpy.core.values.placeholders import without_placeholders
 
 _SHELL_PATTERN: Final = re.compile(r"(?:r?ba|da|a|z|m?k|ya|po|fi|t?c)?sh[\d.-]*")
-_CODE_FLAG_PATTERN: Final = re.compile(r"-[A-Za-z]*c[A-Za-z]*|--(?:session-)?command(?:=.*)?", re.DOTALL)
+_CODE_FLAG_PATTERN: Final = re.compile(r"-[A-Zabd-z]*+c[A-Za-z]*+|--(?:session-)?command(?:=.*)?", re.DOTALL)
 _FLAG_WITH_VALUE_PATTERN: Final = re.compile(r"[-+][A-Za-z]*[oO]|--rcfile|--init-file")
 _INLINE_SHELL_PATTERN: Final = re.compile(r"\b(?:ba|da|a|z|k)?sh\W+-[a-z]*c\b")
 _WITH_SHELL_FLAG: Final = frozenset({"su", "runuser", "flock", "script", "sg"})
@@ -20,18 +21,35 @@ _JOINING: Final = frozenset({"eval", "watch"})
 _OTHER_CODE_FLAG_PATTERN: Final = re.compile(r"-[ceErSp]|/[cC]|--?(?:[Cc]ommand|eval|execute|call)")
 _PLAIN_WORD_PATTERN: Final = re.compile(r'\S*|\s*[{\[]\s*".*', re.DOTALL)
 """A word without blanks, or JSON."""
+_RUNS_ARGUMENTS_PATTERN: Final = re.compile(r"\beval\b|sh +-\w*c\b|\bssh\b")
+_MAX_SHELL_OPTIONS: Final = 20
 _LOGIN_FLAGS: Final = frozenset({"-", "-l", "--login"})
 
 
-def list_words(executor: PluginDescription, config: Mapping[str, str], option: str) -> Sequence[str]:
-    """Return the words of the command that an option is a part of. Other options have none."""
+class CommandWords(NamedTuple):
+    """The words of an entrypoint and its command. `code` are those that a shell reads."""
+
+    words: Sequence[str] = ()
+    code: frozenset[str] = frozenset()
+
+
+def read_command(executor: PluginDescription, config: Mapping[str, str], option: str) -> CommandWords:
+    """Return the command that an option is a part of. Other options have no words."""
+    if not _is_command(executor, option):
+        return CommandWords()
     commands = [each for each in executor.options if _is_command(executor, each.name) and config.get(each.name)]
+    commands.sort(key=lambda each: each.name != "entrypoint")
+    return _read_options(tuple((each, config[each.name]) for each in commands))
+
+
+@functools.lru_cache(8)
+def _read_options(options: tuple[tuple[PluginOption, str], ...]) -> CommandWords:
+    """This is cached, because each word of a command asks for it."""
     words: list[str] = []
-    if _is_command(executor, option):
-        for each in sorted(commands, key=lambda each: each.name != "entrypoint"):
-            with suppress(ValueError):  # The check of the options reports it.
-                words += each.parse(config[each.name])
-    return words
+    for option, text in options:
+        with suppress(ValueError):  # The check of the options reports it.
+            words += option.parse(text)
+    return CommandWords(words, frozenset(_find_shell_code(words)))
 
 
 def _is_command(executor: PluginDescription, option: str) -> bool:
@@ -42,43 +60,38 @@ def is_read_by_shell(executor: PluginDescription, config: Mapping[str, str], opt
     """Whether a shell certainly reads an option, and expands `$NAME` in it. With `word`, the answer is about that."""
     if (executor.name, option) == ("ssh", "command") or option == find_shell_option(executor.name, config):
         return True
-    code = find_shell_code(list_words(executor, config, option))
+    code = read_command(executor, config, option).code
     return word in code if word else bool(code)
 
 
-def find_shell_code(words: Sequence[str]) -> Sequence[str]:
-    """Return the words that a shell reads as code."""
+def _find_shell_code(words: Sequence[str]) -> Sequence[str]:
+    last_flag = max((index for index, word in enumerate(words) if _CODE_FLAG_PATTERN.fullmatch(word)), default=0)
     for index, word in enumerate(words):
-        program, rest = word.rpartition("/")[2], words[index + 1 :]
-        if _SHELL_PATTERN.fullmatch(program) and (start := _find_code_operand(rest)) is not None:
+        program = word.rpartition("/")[2]
+        if _SHELL_PATTERN.fullmatch(program) and (start := _find_code_operand(words, index + 1)):
             # The later words are `$0`, `$1` and so on, unless the code runs them.
-            code = rest[start : start + 1]
-            return rest[start:] if re.search(r"\beval\b|sh +-\w*c\b|\bssh\b", "".join(code)) else code
-        if program in _WITH_SHELL_FLAG and any(map(_CODE_FLAG_PATTERN.fullmatch, rest)):
-            return rest
-        if program in _JOINING and not index:
-            return rest
+            return words[start:] if _RUNS_ARGUMENTS_PATTERN.search(words[start]) else [words[start]]
+        if (program in _WITH_SHELL_FLAG and index < last_flag) or (program in _JOINING and not index):
+            return words[index + 1 :]
         if _INLINE_SHELL_PATTERN.search(word):
             return words[index:]
     return ()
 
 
-def _find_code_operand(arguments: Sequence[str]) -> int | None:
-    """Return the index of the code among a shell's arguments, or None if they name a script."""
+def _find_code_operand(words: Sequence[str], start: int) -> int:
+    """Return the index of the code among a shell's arguments, which begin at `start`, or 0 if they name a script."""
     has_flag = is_value = False
-    for index, word in enumerate(arguments):
+    for index, word in enumerate(words[start : start + _MAX_SHELL_OPTIONS], start):
         if not (is_value or word.startswith(("-", "+"))):
-            return index if has_flag else None
+            return index if has_flag else 0
         has_flag |= not is_value and _CODE_FLAG_PATTERN.fullmatch(word) is not None
         is_value = not is_value and _FLAG_WITH_VALUE_PATTERN.fullmatch(word) is not None
-    return None
+    return 0
 
 
 def find_doubtful_words(words: Sequence[str]) -> list[str]:
     """Return the words that some program may run as code: a script for Python or psql, a line for the image's own
     entrypoint, or the arguments of ssh."""
-    if find_shell_code(words):
-        return []
     doubtful: list[str] = []
     is_remote = False
     for before, word in zip(("", *words), words, strict=False):
@@ -101,7 +114,7 @@ def describe_lost_variables(executor: PluginDescription, config: Mapping[str, st
     """Return what else has to change before the shell that reads an option gets the job's variables, or ""."""
     if (executor.name, option) == ("ssh", "command") and not find_shell_option(executor.name, config):
         return "set executor_config.shell to true, because most hosts drop the variables otherwise"
-    words = list_words(executor, config, option)
+    words = read_command(executor, config, option).words
     programs = {word.rpartition("/")[2] for word in words}
     if "ssh" in programs:
         return "run it with the executor ssh, because the program ssh doesn't pass variables on"
