@@ -13,6 +13,7 @@ from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
+from dkronpy.core.model.runs.stops import is_stop_explanation
 from dkronpy.core.options.checks import is_check
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.hooks import RunEnding
@@ -103,7 +104,8 @@ def _apply_result(scheduler: SchedulerState, batch: Batch, report: ExecutionEnde
             and report.state is ExecutionState.FAILED
             and report.exit_code in job.nothing_to_do
         ):
-            report = replace(report, state=ExecutionState.SUCCESS)
+            error = "" if is_stop_explanation(report.error) else report.error
+            report = replace(report, state=ExecutionState.SUCCESS, error=error)
         returned = scheduler.runs[execution.job, execution.run_id].returned_chars if report.data else 0
         result = with_result(execution, report, returned_chars=returned, job_is_check=_is_check(scheduler, execution))
         if is_idle and result.success:
@@ -207,7 +209,8 @@ def _end_run(scheduler: SchedulerState, batch: Batch, run: Run, job: Job | None,
         state = scheduler.observer.on_run_ended(state, job, run, last, success=success, newest=newest)
     if still_broken or (newest and not success):
         state = with_broken_nodes(state, run, still_broken)
-    if success and job.ephemeral and not is_partial and not _is_fire_of_predecessor(scheduler, job, run.first):
+    is_done = success and not is_partial and not (state.outage and state.outage.awaits_other_work)
+    if is_done and job.ephemeral and not _is_fire_of_predecessor(scheduler, job, run.first):
         state = replace(state, spent=True)
         scheduler.timeline.remove(job.name)
     if state.earlier_work:
