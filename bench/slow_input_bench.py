@@ -140,7 +140,7 @@ def job_inputs() -> Iterator[tuple[str, list[Request]]]:
     value = "{{var: RUN_ID}}"
     calls = [
         options("http", method="POST", url="http://127.0.0.1:1/", body=body)
-        for body in (value * 6000, '{"a' + value + '\\"' * 30_000)
+        for body in (value * 6000, '{"a' + value + '\\"' * 30_000, "{{A|" * 25_000, f"<?xml{'<![CDATA[' * 9000}{value}")
     ]
     query = options("sql", url="mysql://127.0.0.1:1/a", statement=value + "'" + "\\'" * 30_000)
     lines = send("PUT /jobs/slow", job(executor_config={"script": "a\n" + "; set -a" * 7000 + NUMBER}))
