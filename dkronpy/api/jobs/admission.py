@@ -113,8 +113,8 @@ def admit_one(document: object, door: Door, others: Sequence[object] = ()) -> Jo
     """Return the plan for a job, as if the `others` were written with it. It may have `refusals`. Raises SpecError."""
     result = finish(admit((document, *others), door))
     if result.errors:
-        prefixes = ["", *(f"with_jobs.{index}." for index in range(len(others)))]
-        raise SpecError([((prefixes[index] + field).rstrip("."), text) for index, field, text in result.errors])
+        places = ["", *(f"with_jobs.{index}" for index in range(len(others)))]
+        raise SpecError([(".".join(filter(None, (places[at], field))), text) for at, field, text in result.errors])
     return next(iter(result.plans.values()))
 
 
