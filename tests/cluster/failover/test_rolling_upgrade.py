@@ -81,6 +81,7 @@ class Upgrade:
             self.add_job(parent, "branch", 'echo "$TEXT" > "$RETURN_FILES_DIR/text"')
             read = self.witness.note(f"{step} $(cat $PARENT_FILES_DIR/text)")
             self.add_job(step, "a1", read, schedule="", parent_job=parent, **fields)
+        self.add_chain()
         for index, tags in enumerate(TICKS):
             catchup = {"window": "10m", "policy": "all"}
             self.add_job(f"job{index}", "", cluster.note, schedule="* * * * * *", tags=tags, catchup=catchup)
@@ -90,6 +91,33 @@ class Upgrade:
         job = {"name": name, "schedule": "@manually", "tags": {"node": node}, "executor": "shell"}
         job |= {"executor_config": {"shell": "true", "command": command}, **fields}
         self.cluster.any().call("POST", "/v1/jobs", job)
+
+    def add_chain(self) -> None:
+        """Apply a chain as the old release's command does."""
+        commands = {
+            "count": f'{self.witness.note("count $TEXT")}; echo rows=7 >> "$RETURN_DATA_FILE"',
+            "send": self.witness.note("send $TEXT $PARENT_DATA_ROWS"),
+            "tidy": self.witness.note("tidy $TEXT $PARENT_COUNT_DATA_ROWS"),
+        }
+        own = {
+            "count": {"first_step": True, "schedule": "@yearly", "concurrency": "forbid"},
+            "send": {"depends_on": "bill-count", "approval": "admin"},
+            "tidy": {"depends_on": "bill-send", "on": "always"},
+        }
+        common = {"chain": "bill", "tags": {"node": "a1"}, "parameters": [{"name": "TEXT", "default": "none"}]}
+        jobs = [{"name": f"bill-{name}", "command": command, **common, **own[name]} for name, command in commands.items()]
+        self.cluster.any().call("POST", "/v1/apply", {"jobs": jobs, "chains": ["bill"]})
+
+    def begin_chain(self, text: str) -> None:
+        self.cluster.wait_for_leader().call("POST", "/v1/jobs/bill-count", {"parameters": {"TEXT": text}})
+        until(lambda: self.cluster.any().call("GET", "/v1/approvals?job=bill-send"), 120, "the chain waits")
+
+    def end_chain(self, text: str) -> None:
+        assert f"send {text} 7" not in self.witness.lines()
+        leader = self.cluster.wait_for_leader()
+        [waiting] = leader.call("GET", "/v1/approvals?job=bill-send")
+        leader.call("POST", f"/v1/jobs/bill-send/runs/{waiting['run_id']}/approve", {})
+        self.wait_for_line(f"send {text} 7")
 
     def begin_stage(self, name: str) -> None:
         """Wait for the next fires, so that each stage has some."""
@@ -135,7 +163,7 @@ class Upgrade:
         server.call("POST", "/v1/jobs/sum", {"env": {"TEXT": name}})
         for node in self.cluster.nodes:
             self.wait_for_line(f"{name} {node.name}")
-        return until(lambda: server.call("GET", "/v1/approvals"), 120, "a step waits for approval")[0]["run_id"]
+        return until(lambda: server.call("GET", "/v1/approvals?job=pay"), 120, "a step waits for approval")[0]["run_id"]
 
     def end_work(self, name: str, waiting_run: str) -> None:
         assert f"pay {name}" not in self.witness.lines()
@@ -183,15 +211,20 @@ def test_each_fire_runs_once_during_an_upgrade_and_a_downgrade(make_cluster, wit
     upgrade.start()
 
     waiting_run = upgrade.begin_work("upgrade")
+    upgrade.begin_chain("upgrade")
     leader = cluster.wait_for_leader()
     for node in (*cluster.agents, *(server for server in cluster.servers if server is not leader), leader):
         upgrade.replace(node, NEW)
     upgrade.end_work("upgrade", waiting_run)
     for name, (command, _) in STRICT_JOBS.items():
         cluster.any().call("POST", "/v1/jobs", {"name": name, "command": command, "tags": {"node": "a1"}})
+    upgrade.end_chain("upgrade")
+    upgrade.wait_for_line("tidy upgrade 7")
+    until(lambda: results(cluster.any(), "bill") == [("success", "")], 120, "the chain has its outcome")
 
     # The agents go back too, because no new leader has had old agents yet.
     waiting_run = upgrade.begin_work("downgrade")
+    upgrade.begin_chain("downgrade")
     returning = cluster.follower()
     for node in (returning, *cluster.agents):
         upgrade.replace(node, OLD)
@@ -200,6 +233,10 @@ def test_each_fire_runs_once_during_an_upgrade_and_a_downgrade(make_cluster, wit
     upgrade.hand_lead_to(returning)
     assert run_once(returning, "strict-line") == STRICT_JOBS["strict-line"][1]
     upgrade.end_work("downgrade", waiting_run)
+    upgrade.replace(returning, NEW)
+    upgrade.end_chain("downgrade")
+    upgrade.wait_for_line("tidy downgrade 7")
+    until(lambda: results(cluster.any(), "bill") == [("success", "")] * 2, 120, "the chain has gone on")
 
     end = int(time.time()) + 2
     verdict = cluster.judge(upgrade.stages[0][1], end, jobs=len(TICKS))
