@@ -105,7 +105,9 @@ class Upgrade:
             "tidy": {"depends_on": "bill-send", "on": "always"},
         }
         common = {"chain": "bill", "tags": {"node": "a1"}, "parameters": [{"name": "TEXT", "default": "none"}]}
-        jobs = [{"name": f"bill-{name}", "command": command, **common, **own[name]} for name, command in commands.items()]
+        jobs = [
+            {"name": f"bill-{name}", "command": command, **common, **own[name]} for name, command in commands.items()
+        ]
         self.cluster.any().call("POST", "/v1/apply", {"jobs": jobs, "chains": ["bill"]})
 
     def begin_chain(self, text: str) -> None:
