@@ -221,6 +221,8 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     out."""
     work: tuple[FailedWork, ...] = ()
     """What has yet to succeed, the newest failure last. It is empty if the failed runs had no variables."""
+    steps: tuple[str, ...] = ()
+    """For a chain, the labels of the steps whose own outages report its newest failure."""
 
     @property
     def label(self) -> str:

@@ -20,9 +20,10 @@ from dkronpy.features.alerts.state.silences import find_active_silence
 from dkronpy.features.alerts.state.timing import meets_threshold
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.caches import ActiveSilences, SilenceCache
-from dkronpy.storage.catalog.chains import is_urgent_at
+from dkronpy.storage.catalog.chains import is_urgent_at, without_repeats
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.versions import find_head
 
 MAX_EXPORTED_JOBS: Final = 5_000
 """If more jobs are broken, urgent jobs are exported first and silenced jobs last."""
@@ -46,7 +47,7 @@ class AlertGauges(Collector):
         now = self._now()
         alarms = {name: max(now - alarm.since, 0) / SECOND for name, alarm in open_alarms(self._mirror).items()}
         yield labelled_gauge("dkron_alarm_seconds", "How long the cluster has had this fault.", "alarm", alarms)
-        outages = len(self._mirror.outages)
+        outages = len(without_repeats(self._mirror, self._mirror.outages))
         yield GaugeMetricFamily("dkron_jobs_in_outage", "Jobs that have failed and not worked since.", value=outages)
         yield from job_health_gauges(self._mirror, self._silences.get(), self._nodes(), now)
 
@@ -68,9 +69,12 @@ def job_health_gauges(
     )
     for job, state, silence in _select_jobs(mirror, active):
         name = job.name
-        level = job.notify.level.value
+        head = find_head(mirror, job)
+        level = (head if head is not None and head.notify.level is Urgency.URGENT else job).notify.level.value
         outage = state.outage
         flapping = state.flapping
+        if outage is not None and outage.steps:  # A step has the series, so that Prometheus doesn't alert twice.
+            outage = flapping = None
         if outage is not None and outage.is_broken() and meets_threshold(job, outage, now):
             # The leader only counts an outage as flapping when its notification is due. Without this call, each short
             # outage of a flapping job would be exported as a new failure until then.
@@ -89,8 +93,8 @@ def _select_jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
 
     def rows(names: Iterable[str]) -> Iterator[_Row]:
         for name in names:
-            state = state_of(mirror, name)
-            yield mirror.jobs[name].value, state, active.covering_id(name, state) if mirror.table(SILENCES) else ""
+            job, state = mirror.jobs[name].value, state_of(mirror, name)
+            yield job, state, active.covering_id(job, state) if mirror.table(SILENCES) else ""
 
     flapping = {name for name, state in mirror.notable_states.items() if state.is_flapping}
     unhealthy = mirror.outages | flapping

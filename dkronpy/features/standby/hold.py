@@ -168,5 +168,6 @@ def _merge_outage(
         problem = RunProblem(
             outage.problem, outage.last, since, outage.detail, outage.node, outage.where, outage.cause, outage.by_hand
         )
-        state = record_problem(alerts, state, job, problem._replace(work=outage.work[-1] if outage.work else None))
+        problem = problem._replace(work=outage.work[-1] if outage.work else None, steps=outage.steps)
+        state = record_problem(alerts, state, job, problem)
     return record_success(alerts, state, job) if works else state

@@ -1,6 +1,7 @@
 """Finds the jobs that don't run because a job that they depend on is failing. A dependent job runs after its parents
 instead of on a schedule. All data comes from the mirror, the server's in-memory copy of the store."""
 
+from collections.abc import Set
 from functools import partial
 
 from dkronpy.core.model.dependency import find_ancestors
@@ -29,6 +30,16 @@ def find_blocking_ancestors(mirror: Mirror, job: Job) -> frozenset[str]:
     if not mirror.outages or not job.parents:
         return frozenset()
     return find_broken_ancestors(job, mirror.definitions.get, partial(state_of, mirror), partial(is_spent, mirror))
+
+
+def without_repeats(mirror: Mirror, broken: Set[str]) -> list[str]:
+    """Return these broken jobs, except for the chains whose failure is that of a step among them."""
+
+    def repeats_step(name: str) -> bool:
+        outage = state_of(mirror, name).outage if name in mirror.chains else None
+        return outage is not None and len(outage.steps) > 0 and not broken.isdisjoint(mirror.chains[name])
+
+    return [name for name in broken if not repeats_step(name)]
 
 
 def descendants(mirror: Mirror, name: str) -> list[str]:

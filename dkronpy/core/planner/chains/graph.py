@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 
+from msgspec.structs import replace
+
 from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, RequiredParents
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
@@ -98,7 +100,8 @@ def _find_reachable_ancestors(
 
 
 def is_urgent(job: Job, job_of: JobLookup, dependents: Mapping[str, Collection[str]]) -> bool:
-    """Return whether the job is urgent, or an urgent job can't run unless this job succeeds."""
+    """Return whether the job is urgent, or an urgent job can't run unless this job succeeds. A chain needs its steps,
+    and they need it to begin."""
     queue = [job]
     seen = {job.name}
     for current in queue:
@@ -108,6 +111,13 @@ def is_urgent(job: Job, job_of: JobLookup, dependents: Mapping[str, Collection[s
             if name not in seen and (child := job_of(name)) is not None and _requires_success(child, current.name):
                 seen.add(name)
                 queue.append(child)
+        # The chain comes from its step here, and must not lead on to the steps that don't need that one.
+        if current.chain and current.chain not in seen and (head := job_of(current.chain)) is not None:
+            seen.add(head.name)
+            queue.append(replace(head, steps=()))
+        elif current.steps and current.steps[0] not in seen and (first := job_of(current.steps[0])) is not None:
+            seen.add(first.name)
+            queue.append(first)
     return False
 
 

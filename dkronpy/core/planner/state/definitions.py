@@ -102,8 +102,9 @@ class JobDefinitions:
 
     def is_urgent(self, job: Job) -> bool:
         """Return whether the job is urgent, or is needed by an urgent job that its parents can still start."""
-        if not self._urgent_dependents or job.name not in self.dependents:  # This saves a search for most jobs.
-            return job.notify.level is Urgency.URGENT
+        if not self._urgent_dependents or not (job.chain_name or job.name in self.dependents):  # This saves a search.
+            head = self.current(job.chain) if job.chain else None
+            return job.notify.level is Urgency.URGENT or (head is not None and head.notify.level is Urgency.URGENT)
         return is_urgent(job, self._unfinished_job, self.dependents)
 
     def rank(self, job: Job) -> Rank:
@@ -235,8 +236,8 @@ class JobDefinitions:
         if new is not None:
             for parent in new.parents:
                 self.dependents.setdefault(parent, set()).add(new.name)
-                if new.notify.level is Urgency.URGENT:
-                    self._urgent_dependents.add(new.name)
+            if new.notify.level is Urgency.URGENT and (new.parents or new.chain):
+                self._urgent_dependents.add(new.name)
 
     def add_edit(self, name: str, edit: Edit) -> None:
         """Add an edit, unless it is known. The edits of a job arrive in order."""

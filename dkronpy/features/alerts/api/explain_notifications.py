@@ -22,6 +22,7 @@ from dkronpy.features.alerts.messages.message import to_sentence
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.state.chains import BAD_STATUSES
 from dkronpy.features.alerts.state.outbox import MAX_KEPT_NOTIFICATIONS, RETENTION_NS
 from dkronpy.features.alerts.state.recipients import find_invalid_channels, job_recipients
 from dkronpy.features.alerts.state.silences import find_active_silence, silent_until
@@ -104,6 +105,8 @@ class FailureRecords:
     """The notification log of the failure's outage, if that is the job's newest outage."""
     disabled_at: TimeNs
     """When the job was next disabled or made a shadow; 0 if it wasn't."""
+    stand_ins: Sequence[str] = ()
+    """As in `NotificationSubject`."""
 
 
 class _JobMessage(NamedTuple):
@@ -169,6 +172,8 @@ class NotificationExplainer:
                 return "A retry succeeded, so the run did not fail."
             if all(one.ended_by for one in failed):
                 return f"The run was ended by {user_name(failed[0].ended_by)}, which is not a failure."
+            if all(one.steps and one.reason in (Reason.REJECTED, Reason.SUPERSEDED) for one in failed):
+                return "The run was rejected, or a rerun took its place. Neither is a failure."
             if all(one.reason in _DELIBERATE_SKIPS for one in failed):
                 return "It was skipped on purpose, which is not a failure."
         if job is not None and job.notify.to == ():
@@ -184,6 +189,8 @@ class NotificationExplainer:
         is_same_outage = bool(earlier) and earlier[-1].subject.outage.since >= self._records.streak.last_success
         is_first_report = any(one.occasion.is_first and one.outage.last == self._failure.run_id for _, one in about)
         silenced = self._explain_silence(channel)
+        if not about and (from_step := self._explain_step_message(channel)):
+            return from_step
         if is_same_outage and not is_first_report and not self._records.due:
             verdict = self._explain_known(earlier, about)
         elif about:
@@ -197,6 +204,25 @@ class NotificationExplainer:
         return verdict._replace(words=f"{verdict.words} {silenced.words}") if silenced else verdict
 
     # ---- messages
+
+    def _explain_step_message(self, channel: str) -> ChannelVerdict | None:
+        """Explain that the channel has heard of a chain's failure from one of its steps, if so."""
+        record = self._failure.run[0].steps if self._failure.run else None
+        failed = {step.job: step.run_id for step in record.steps if step.status in BAD_STATUSES} if record else {}
+        messages = [
+            _JobMessage(notification, subject)
+            for notification in self._records.notifications
+            if failed and notification.channel == channel
+            for name, run_id in failed.items()
+            for subject in subjects_of(name, notification)
+            if not subject.is_recovery
+            and self._records.streak.last_success <= subject.outage.noticed
+            and subject.outage.run_id <= run_id
+        ]
+        if not messages:
+            return None
+        state, words = self._explain_delivery(message := _pick_message(messages))
+        return ChannelVerdict(state, f"The message is about the step {message.subject.name}. {words}")
 
     def _earlier_open_messages(self, messages: Sequence[_JobMessage]) -> list[_JobMessage]:
         """Return the messages that had already reported the job as broken or flapping, with no recovery after them."""
@@ -291,8 +317,9 @@ class NotificationExplainer:
     # ---- reasons without a message
 
     def _explain_silence(self, channel: str) -> ChannelVerdict | None:
-        time = min(self._records.decision_time, self._records.now)
-        silence = find_active_silence(self._records.silences, self._records.name, self._records.nodes, channel, time)
+        records = self._records
+        time = min(records.decision_time, records.now)
+        silence = find_active_silence(records.silences, records.name, records.nodes, channel, time, records.stand_ins)
         if silence is None:
             return None
         what = "The failure was acknowledged" if silence.taken else "Messages were silenced"

@@ -28,6 +28,7 @@ from dkronpy.features.alerts.api.explain_notifications import (
 from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.alerts.kinds import CHANNELS, NOTIFICATIONS, SILENCES
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.state.chains import as_routed, list_stand_ins
 from dkronpy.features.alerts.store.silences import rebuild_silences
 from dkronpy.storage.catalog.chains import find_blocking_ancestors
 from dkronpy.storage.catalog.job_names import state_of
@@ -52,6 +53,7 @@ class FailureFinder(ContextUser):
         notified = (subject.outage for one in self._notifications for subject in subjects_of(job.name, one))
         self._outages = [*notified, *filter(None, [self._state.outage])]
         """The job's outages (periods of failure), oldest first. An outage may be listed several times."""
+        self._stand_ins = list_stand_ins(job, self._state.outage)
 
     async def find_newest(self, now: TimeNs) -> JobFailure | None:
         own = self._state.outage
@@ -95,7 +97,8 @@ class FailureFinder(ContextUser):
             due = decided if failure.blocked and now < decided else 0
         records = FailureRecords(
             name=self._job.name,
-            job=job,
+            job=job and as_routed(job, self._mirror.definitions.get),
+            stand_ins=self._stand_ins,
             now=now,
             channels={name: stored.value for name, stored in self._mirror.table(CHANNELS).items()},
             notifications=self._notifications,
@@ -142,14 +145,16 @@ class FailureFinder(ContextUser):
     async def _find_silences(self, last_success: TimeNs, time: TimeNs) -> list[Silence]:
         """Return the silences that were created before `time`, unless the job's last success has ended them."""
         # Ended silences are deleted from the store, so they are rebuilt from the audit log.
-        query = AuditQuery(kind=ObjectKind.SILENCE, names=frozenset({self._job.name, ""}), allowed=True)
+        query = AuditQuery(
+            kind=ObjectKind.SILENCE, names=frozenset({self._job.name, "", *self._stand_ins}), allowed=True
+        )
         sides = replace(query, since=first_id_at(time)), replace(query, before=first_id_at(time))
         events = [one for side in sides for _, one in await read_audit_events(self._context, side, _MAX_READ_RECORDS)]
         audited = rebuild_silences(reversed(events)).items()
         silences = {id: one for id, one in audited if not one.until_success or one.since > last_success}
         silences |= {id: stored.value for id, stored in self._mirror.table(SILENCES).items()}
         seen = AlertScope(self._context, self._visibility).sees_silence
-        relevant = (one for one in silences.values() if one.since <= time and one.job in ("", self._job.name))
+        relevant = (one for one in silences.values() if one.since <= time and one.job in (query.names or ()))
         return [one if seen(one) else replace(one, by="", reason="") for one in relevant]
 
 

@@ -13,6 +13,7 @@ from dkronpy.core.model.references import Reference, ReferenceKind
 from dkronpy.features.alerts.api.failure_finder import FailureFinder
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.messages.owners import find_mail_server_channel
+from dkronpy.features.alerts.state.chains import list_stand_ins
 from dkronpy.features.alerts.state.recipients import rule_matches
 from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.caches import ChannelCache, SilenceCache
@@ -30,9 +31,10 @@ class AlertHooks(ApiHooks):
         silences = self._active.get()
 
         def fields_of(name: str, state: JobState) -> dict[str, object]:
-            acknowledgement = silences.acknowledgement(name)
+            job = self._mirror.definitions.get(name) or Job(name)
+            acknowledgement = silences.acknowledgement(name, list_stand_ins(job, state.outage))
             taken_by = "" if acknowledgement is None else acknowledgement.by
-            return {"silenced": silences.covering_id(name, state) != "", "taken_by": taken_by}
+            return {"silenced": silences.covering_id(job, state) != "", "taken_by": taken_by}
 
         return ExtraFields(fields_of, silences.until or NEVER, SILENCES.name)
 

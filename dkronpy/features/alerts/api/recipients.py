@@ -28,6 +28,7 @@ from dkronpy.features.alerts.messages.owners import open_channel
 from dkronpy.features.alerts.model.channel import Channel, ChannelRecord
 from dkronpy.features.alerts.model.channel_kinds import CHANNEL_KINDS
 from dkronpy.features.alerts.state import recipients as routing
+from dkronpy.features.alerts.state.chains import as_routed
 from dkronpy.features.alerts.store.channels import ChannelWriter
 from dkronpy.storage.catalog.job_names import find_job
 from dkronpy.util.plain_text import join_with_and
@@ -134,6 +135,7 @@ class RecipientRoutes(ContextResource, tag="notifications"):
 
     def _describe(self, job: Job, known: _VisibleChannels) -> RecipientsSchema:
         channels = known.channels
+        job = as_routed(job, self._mirror.definitions.get)
         names = routing.job_recipients(job, channels) if job.notify.on or job.notify.output else []
         notified = [self._describe_owner(job) if name == OWNER_CHANNEL else known.recipients[name] for name in names]
         reports = list(self._reports(self._settings(), job))

@@ -85,9 +85,11 @@ def describe_silence(id: str, silence: Silence, scope: AlertScope, now: TimeNs) 
     )
 
 
-def describe_silences(silences: SilenceWriter, scope: AlertScope, now: TimeNs, job: str = "") -> list[SilenceSchema]:
-    """Return the visible silences that are not over. With `job`, return only the silences that name this job."""
-    matching = {id: one for id, one in silences.current().items() if not job or matches_any_pattern(job, one.jobs)}
+def describe_silences(silences: SilenceWriter, scope: AlertScope, now: TimeNs, *jobs: str) -> list[SilenceSchema]:
+    """Return the visible silences that are not over. With `jobs`, return only those that name one of them."""
+    names = [*filter(None, jobs)]
+    current = silences.current().items()
+    matching = {id: one for id, one in current if not names or any(matches_any_pattern(job, one.jobs) for job in names)}
     return [describe_silence(id, one, scope, now) for id, one in matching.items() if scope.sees_silence(one)]
 
 
@@ -112,12 +114,14 @@ class SilenceRoutes(ContextResource, tag="notifications"):
     async def silences(self, request: Request, job: QueryText) -> list[SilenceSchema]:
         """The silences, maintenance windows and acknowledgements that are not over, the oldest first.
 
-        job: Only those that name this job, also by a pattern.
+        job: Only those that name this job, its chain or its steps, also by a pattern.
         200: The silences that concern jobs that the caller may see."""
         name = resolve_job_name(self._mirror, job) if job else ""
         if job and name not in self._visibility_of(request).jobs:
             raise no_job(job)
-        return describe_silences(self._silences, self._scope(request), self._now(), name)
+        named = self._mirror.definitions.get(name)
+        relatives = () if named is None else (named.chain, *named.steps)
+        return describe_silences(self._silences, self._scope(request), self._now(), name, *relatives)
 
     @route("POST /v1/silences", Permission.RUN, status=201, errors=[409], replay=_replay_creation)
     async def create_silence(self, request: Request, spec: _SilenceBody) -> JsonResponse[SilenceSchema]:

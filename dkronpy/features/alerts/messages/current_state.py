@@ -46,7 +46,7 @@ class SubjectRefresher:
                 relapsed = newest.is_broken()
         elif state is not None and subject.has_outage and not subject.ended:
             subject = _end_if_succeeded(subject, state.value)
-        acknowledgement = self._silences.acknowledgement(subject.name)
+        acknowledgement = self._silences.acknowledgement(subject.name, subject.stand_ins)
         acknowledged_by = None if acknowledgement is None else acknowledgement.by
         if subject.occasion is NotificationReason.TAKEN:
             acknowledged_by = subject.by

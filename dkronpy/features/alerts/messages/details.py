@@ -289,6 +289,8 @@ def _suggest_fix(facts: MessageFacts, job: SubjectFacts, execution: Execution | 
             yield "Fix the cause before the next attempt. If the work can't wait, kill this run and run the job again."
         case JobCondition.FAILED if job.has_late_success:
             yield "That run did its work, but the job counts as failed until its next success."
+        case JobCondition.FAILED if execution is not None and execution.reason == Reason.UNKNOWN_OUTCOME:
+            yield "Check what its steps have done, and whether one of them has to be undone, before you run it again."
         case JobCondition.FAILED if outage.node or (execution is not None and execution.state is ExecutionState.LOST):
             yield "Check whether it did its work before you run it again."
         case JobCondition.FAILED:
@@ -404,7 +406,7 @@ def run_url(facts: MessageFacts, job: SubjectFacts | None) -> str:
     execution = _shown_execution(facts, job)
     if execution is None or not execution.state.may_have_run or execution.is_waiting or job.is_broken_again:
         return page
-    return f"{page}/executions/{quote(execution.id)}"
+    return f"{page}/runs/{execution.run_id}" if execution.steps else f"{page}/executions/{quote(execution.id)}"
 
 
 def _dashboard_url(facts: MessageFacts, job: str) -> str:

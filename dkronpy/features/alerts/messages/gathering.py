@@ -22,7 +22,6 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState, parse_e
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR, describe_signal
 from dkronpy.core.model.runs.stops import is_stop_explanation
 from dkronpy.core.planner.run import Run
-from dkronpy.core.planner.timing.exclusions import Exclusions
 from dkronpy.core.planner.timing.fires import readable_schedule
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.messages.current_state import SubjectRefresher
@@ -32,6 +31,7 @@ from dkronpy.features.alerts.model.notification import Notification
 from dkronpy.features.alerts.store.caches import SilenceCache
 from dkronpy.storage.catalog.chains import descendants, find_blocking_ancestors
 from dkronpy.storage.catalog.mirror import Mirror
+from dkronpy.storage.catalog.versions import find_head
 from dkronpy.storage.history.contract import ExecutionQuery, History, HistoryError
 from dkronpy.storage.store.contract import StoreError
 from dkronpy.util.plain_text import to_single_line
@@ -66,12 +66,11 @@ class FactGatherer:
         """Return the facts for a notification, without any that can't be read in time. With `separate`, each subject
         becomes a message of its own, so all subjects get details."""
         refresher = SubjectRefresher(self.mirror, self.members(), self.silences.get(), self.closed_ports)
-        exclusions = self.mirror.compiler.exclusions
         current = map(refresher.current_facts, notification.subjects)
         jobs = [self._with_mirror_data(facts.with_check(self.checks)) for facts in current]
         order = sorted(range(len(jobs)), key=lambda index: _detail_priority(jobs[index]))
         for index in order if separate else order[:MAX_DETAILED_JOBS]:
-            jobs[index] = _with_next_run(replace(jobs[index], has_details=True), exclusions, now)
+            jobs[index] = _with_next_run(replace(jobs[index], has_details=True), self.mirror, now)
         order = [index for index in order if jobs[index].job is not None]
         with_link = partial(self._with_link, public_url, notification.channel)
         # The history and the store have separate timeouts, so that the message can use one if the other hangs.
@@ -115,7 +114,11 @@ class FactGatherer:
         return replace(facts, subject=subject, run=run)
 
     async def _with_details(self, facts: SubjectFacts) -> SubjectFacts:
-        ran = [execution for execution in facts.failed_executions if execution.state.may_have_run]
+        ran = [
+            execution
+            for execution in facts.failed_executions
+            if execution.state.may_have_run and execution.steps is None
+        ]
         if ran and (facts.has_details or not facts.outage.recovery_due):
             output = await self._read_output(ran[0])
             shown = last_lines(output[-EXAMINED_TAIL_BYTES:]) if facts.has_details else ""
@@ -167,13 +170,17 @@ class FactGatherer:
 
 
 def _find_blocked_jobs(name: str, mirror: Mirror) -> tuple[str, ...]:
-    """Return the dependent jobs that would run if the job `name` worked, direct children first."""
+    """Return the dependent jobs that would run if the job `name` worked, direct children first. For a step, those of
+    its chain follow."""
     dependents = filter(None, map(mirror.definitions.get, descendants(mirror, name)))
-    return tuple(job.name for job in dependents if name in find_blocking_ancestors(mirror, job))
+    own = tuple(job.name for job in dependents if name in find_blocking_ancestors(mirror, job))
+    head = find_head(mirror, mirror.definitions.get(name))
+    return own if head is None else tuple(dict.fromkeys((*own, *_find_blocked_jobs(head.name, mirror))))
 
 
-def _with_next_run(facts: SubjectFacts, exclusions: Exclusions, now: TimeNs) -> SubjectFacts:
-    job = facts.job
+def _with_next_run(facts: SubjectFacts, mirror: Mirror, now: TimeNs) -> SubjectFacts:
+    job = find_head(mirror, facts.job) or facts.job
+    exclusions = mirror.compiler.exclusions
     schedule = None if job is None else readable_schedule(job)
     fires = [] if job is None or schedule is None else exclusions.next_fires(job, schedule, now, 2)
     return replace(facts, next_fire=next(iter(fires), None), interval=fires[1] - fires[0] if len(fires) > 1 else 0)

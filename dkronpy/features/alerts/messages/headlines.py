@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.api.runs.explain_words import user_name
 from dkronpy.core.model.outage import Flapping, NotificationReason, OutageKind
-from dkronpy.core.model.runs.execution import ExecutionState
+from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.explanation import FAILURE_VERBS, explain_failure, explain_reason
 from dkronpy.core.schedule.wording import format_since, format_span, job_time_formatter
 from dkronpy.core.values.units import TimeNs
@@ -103,13 +103,17 @@ def _describe_failure(facts: SubjectFacts) -> Headline:
             return Headline(JobCondition.FAILED, "was lost", f"{where}, but has since reported success")
         return Headline(JobCondition.FAILED, "failed", where, outage.detail or outage.cause)
     first = failed[0]
-    where = f" on {len(failed)} of {len(facts.run)} nodes" if len(failed) > 1 else first.node and f" on {first.node}"
+    where = f" on {len(failed)} of {len(facts.run)} nodes" if len(failed) > 1 else _on_node(first)
     if not first.state.may_have_run:
         reason = _describe_absence(facts) or explain_failure(first) or explain_reason(first)
         verb = "could not be retried" if first.attempt > 1 else "did not run"
         return Headline(JobCondition.MISSED, verb, where, reason)
     reason = facts.error_line or explain_failure(first)
     return Headline(JobCondition.FAILED, FAILURE_VERBS.get(first.state, "failed"), where, reason)
+
+
+def _on_node(execution: Execution) -> str:
+    return execution.node and f" on {execution.node}"
 
 
 def _describe_absence(facts: SubjectFacts) -> str:
@@ -126,7 +130,7 @@ def _describe_missed_run(facts: SubjectFacts) -> Headline:
         return Headline(JobCondition.MISSED, "did not report a run" if outage.ended else "has not reported a run")
     first = next(iter(facts.failed_executions), None)
     if first is not None and first.state is ExecutionState.KILLED:
-        return Headline(JobCondition.REPLACED, "did not finish", f" on {first.node}", outage.detail or first.error)
+        return Headline(JobCondition.REPLACED, "did not finish", _on_node(first), outage.detail or first.error)
     reason = _describe_absence(facts) or outage.detail or (explain_reason(first) if first is not None else "")
     return Headline(JobCondition.MISSED, "did not run", reason=reason)
 
@@ -136,7 +140,7 @@ def _describe_late_run(facts: SubjectFacts, now: TimeNs) -> Headline:
     first = next((execution for execution in facts.run if execution.attempt <= 1), None)
     if first is not None and first.started:
         delay = f"{format_span(first.started - first.fire)} after it was due"
-        return Headline(JobCondition.LATE, "started late", f" on {first.node}", delay)
+        return Headline(JobCondition.LATE, "started late", _on_node(first), delay)
     if first is None or first.state.is_final or facts.outage.ended:
         return Headline(JobCondition.LATE, "was late", reason=_describe_absence(facts))
     reason = _describe_absence(facts) or (explain_reason(first) if first.is_waiting else "")
@@ -158,7 +162,7 @@ def _describe_long_run(facts: SubjectFacts, now: TimeNs) -> Headline:
         took += f", {format_span(expected)} expected"
     elif usual:
         took += f", {format_span(usual)} the last time"
-    return Headline(condition, condition.singular, f" on {slowest.node}", took)
+    return Headline(condition, condition.singular, _on_node(slowest), took)
 
 
 def _describe_unusual_run(facts: SubjectFacts, now: TimeNs) -> Headline:

@@ -23,6 +23,7 @@ from dkronpy.features.alerts.messages.message import MAX_SUBJECT_CHARS
 from dkronpy.features.alerts.messages.owners import open_channel
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Notification, NotificationSubject
+from dkronpy.features.alerts.state.chains import list_stand_ins
 from dkronpy.features.alerts.state.recipients import job_recipients, receiver_of
 from dkronpy.features.alerts.store.caches import ChannelCache, SilenceCache
 from dkronpy.storage.catalog.mirror import Mirror
@@ -53,14 +54,15 @@ class OutputMailer:
         if not job.notify.output or job.shadow or not execution.output_size:
             return []
         channels = self._channel_index.get().candidates(job)
-        silences = self._silences.get().candidates(job.name)
+        stand_ins = list_stand_ins(job, None)
+        silences = self._silences.get().candidates(job.name, stand_ins)
         if execution.success:  # this run is about to end the silences that wait for a success
             silences = [silence for silence in silences if not silence.until_success]
         return [
             receiver_of(job, name)
             for name in job_recipients(job, channels)
             if (name == OWNER_CHANNEL or channels[name].mail is not None)
-            and not any(silence.covers(job.name, (execution.node,), name) for silence in silences)
+            and not any(silence.covers(job.name, (execution.node,), name, stand_ins) for silence in silences)
         ]
 
     async def send(self, receiver: RecipientKey, execution: Execution, output: StoredOutput) -> None:

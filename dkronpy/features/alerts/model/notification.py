@@ -50,6 +50,8 @@ class NotificationSubject(msgspec.Struct, frozen=True, gc=False, omit_defaults=T
     """The name of the job's incident, if a rename has made it differ from the job's name."""
     request: ApprovalRequest | None = None
     """Set if the run `outage.run_id` waits for approval. The rest of `outage` is then only a placeholder."""
+    stand_ins: tuple[str, ...] = ()
+    """For a step its chain, and for a chain some of its steps. A silence that names all of them covers the job."""
 
     @property
     def has_outage(self) -> bool:

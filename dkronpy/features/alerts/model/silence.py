@@ -49,11 +49,12 @@ class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """The silence's only job, or "" if it names no job, several jobs, or a pattern."""
         return self.jobs[0] if len(self.jobs) == 1 and "*" not in self.jobs[0] else ""
 
-    def covers(self, job: str, nodes: Sequence[str], channel: str) -> bool:
+    def covers(self, job: str, nodes: Sequence[str], channel: str, stand_ins: Sequence[str] = ()) -> bool:
         """Return whether the silence matches a message to `channel`, regardless of the time. `job` is "" for an alarm,
-        and `nodes` are the nodes on which something went wrong."""
+        and `nodes` are the nodes on which something went wrong. Naming all `stand_ins` is like naming the job."""
+        names_stand_ins = len(stand_ins) > 0 and all(matches_any_pattern(name, self.jobs) for name in stand_ins)
         return (
-            (not self.jobs or (job != "" and matches_any_pattern(job, self.jobs)))
+            (not self.jobs or names_stand_ins or (job != "" and matches_any_pattern(job, self.jobs)))
             and (not self.nodes or (len(nodes) > 0 and all(matches_any_pattern(node, self.nodes) for node in nodes)))
             and (not self.channels or matches_any_pattern(channel, self.channels))
         )

@@ -1,11 +1,10 @@
-"""Tells a job's channels that one of its runs waits for approval."""
+"""Tells the channels of a job, and those of its chain, that one of its runs waits for approval."""
 
 from dkronpy.core.model.auth.chain_rights import list_approving_roles
 from dkronpy.core.model.outage import Outage, OutageKind
 from dkronpy.core.model.runs.execution import Execution
 from dkronpy.features.alerts.model.notification import ApprovalRequest, NotificationSubject
 from dkronpy.features.alerts.state.alerts import AlertState
-from dkronpy.features.alerts.state.recipients import receiver_of
 
 
 def announce_request(alerts: AlertState, run: Execution) -> None:
@@ -24,7 +23,7 @@ def announce_request(alerts: AlertState, run: Execution) -> None:
         team=alerts.team_of(job.name, job),
         request=ApprovalRequest(" and ".join(roles), run.deadline),
     )
-    for channel in outbox.channel_index.recipients(job):
-        receiver = receiver_of(job, channel)
-        if not (outbox.channel(channel).keeps_incidents or outbox.has_topic(receiver, subject)):
+    head = scheduler.head_of(job)
+    for receiver in dict.fromkeys([*alerts.receivers_of(job), *(alerts.receivers_of(head) if head else ())]):
+        if not (outbox.channel(receiver[0]).keeps_incidents or outbox.has_topic(receiver, subject)):
             outbox.add(receiver, subject.team, [subject], scheduler.now)

@@ -16,6 +16,7 @@ from dkronpy.features.alerts.routing.alarms import evaluate_alarms, find_alarm_r
 from dkronpy.features.alerts.routing.blocked import descendants_of_broken
 from dkronpy.features.alerts.routing.evaluation import JobEvaluation
 from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.chains import list_chain_members
 from dkronpy.features.alerts.state.outbox import MAX_SUBJECTS
 from dkronpy.features.alerts.state.pending import NotificationBatch
 from dkronpy.features.alerts.state.silences import is_over, next_window, silent_until
@@ -50,7 +51,10 @@ def plan_notifications(alerts: AlertState, planned: Batch, now: TimeNs) -> None:
             planned.cursor = scheduler.cursor = replace(scheduler.cursor, notified=1)
         new_batch = pending.begin_batch(scheduler.states, now)
         # Jobs are taken from the end of the list, so this puts the dependents of broken jobs after the other jobs.
-        new_batch.jobs = [*dict.fromkeys([*descendants_of_broken(scheduler, new_batch.jobs), *new_batch.jobs])]
+        members = list_chain_members(new_batch.jobs, scheduler.jobs.get)  # They share silences and urgency.
+        relatives = [name for name in members if name in pending.open_jobs or name in pending.awaiting_success]
+        descendants = descendants_of_broken(scheduler, new_batch.jobs)
+        new_batch.jobs = [*dict.fromkeys([*descendants, *relatives, *new_batch.jobs])]
         new_batch.last_messages = outbox.last_messages()
     if (batch := pending.batch) is not None:
         if (
@@ -80,10 +84,12 @@ def _evaluate_job(alerts: AlertState, planned: Batch, batch: NotificationBatch, 
     for jobs, belongs in ((pending.open_jobs, evaluation.is_open), (pending.watched_jobs, evaluation.watched)):
         (jobs.add if belongs else jobs.discard)(name)
     if name in pending.awaiting_success:
+        has_broken_step = job is not None and any(scheduler.state(step).is_broken_or_flapping for step in job.steps)
         for id, silence in pending.silence_index.of_job(name).items():
             # An acknowledgement (`taken`) needs no success to end: disabling the job ends it too.
             has_succeeded = (evaluation.state.last_success or 0) > silence.since
-            is_settled = job is None or (not evaluation.is_unhealthy and (silence.taken or has_succeeded))
+            is_over_anyway = silence.taken and job is not None and (job.disabled or not has_broken_step)
+            is_settled = job is None or (not evaluation.is_unhealthy and (is_over_anyway or has_succeeded))
             if silence.until_success and is_settled:
                 _end_silence(alerts, id)
 

@@ -4,20 +4,22 @@ The message about the ancestor already names the blocked jobs. So a job only get
 receivers that the ancestor lacks."""
 
 from collections.abc import Iterable
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
 from dkronpy.core.model.alert_state import RecipientKey, StagedNotificationLog
+from dkronpy.core.model.chain_version import as_first_step
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
-from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, NotifyEvent, Outage, OutageKind, Urgency
+from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, Outage, OutageKind, Urgency
 from dkronpy.core.planner.chains.graph import blocking_problem, find_broken_ancestors
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.routing.outages import is_awaiting_notification, is_covered, mark_relapse
 from dkronpy.features.alerts.state.alerts import AlertState
-from dkronpy.features.alerts.state.recipients import receiver_of
+from dkronpy.features.alerts.state.chains import list_reporting_steps
 from dkronpy.features.alerts.state.timing import meets_threshold
 
 _PROBLEM_PHRASES: Final = {
@@ -31,21 +33,36 @@ _PROBLEM_PHRASES: Final = {
 def descendants_of_broken(scheduler: SchedulerState, names: Iterable[str]) -> list[str]:
     """Return the descendants of the broken jobs among `names`."""
     found: dict[str, None] = {}
-    with_dependents = (name for name in names if name in scheduler.dependents)
+    with_dependents = (name for name in names if _list_children(scheduler, name))
     parents = [name for name in with_dependents if blocking_problem(scheduler.state(name), include_slow=True)]
     # The list grows during the loop, which makes this a breadth-first search.
     for parent in parents:
-        children = sorted(child for child in scheduler.dependents.get(parent, ()) if child not in found)
+        children = sorted(child for child in _list_children(scheduler, parent) if child not in found)
         found.update(dict.fromkeys(children))
         parents += children
     return [*found]
+
+
+def _list_children(scheduler: SchedulerState, name: str) -> tuple[str, ...]:
+    job = scheduler.jobs.get(name)
+    return (*scheduler.dependents.get(name, ()), *(() if job is None else job.steps[:1]))
+
+
+def _with_chain_parents(scheduler: SchedulerState, name: str) -> Job | None:
+    """Return a job. A first step waits for its chain if that has missed its run, and else for the chain's parents."""
+    job = scheduler.known_job(name)
+    head = scheduler.head_of(job) if job is not None and job.first_step else None
+    if job is None or head is None or head.disabled:
+        return job
+    has_missed = blocking_problem(scheduler.state(head.name)) is OutageKind.MISSED
+    return replace(job, parent_job=head.name) if has_missed else as_first_step(job, head)
 
 
 def with_blocked_outage(alerts: AlertState, job: Job, due: TimeNs) -> JobState:
     """Return the job's state, with an outage if the job is blocked. `due` is the id of the notification batch."""
     now = alerts.scheduler.now
     state = alerts.scheduler.state(job.name)
-    if not job.parents or now < (job.starts_at or 0):
+    if not (job.parents or job.first_step) or now < (job.starts_at or 0):
         return state
     old = state.outage if is_covered(state.outage, OutageKind.MISSED) else None
     # An outage of the job's own scheduled runs takes precedence once it is worth a notification.
@@ -91,21 +108,27 @@ def _blocked_outage(name: str, cause: Outage, state: JobState, due: TimeNs) -> O
 
 def _find_blockers(alerts: AlertState, job: Job) -> Iterable[str]:
     """Return the broken ancestors for which the job waits. Unless the job is urgent, leave out an ancestor whose
-    messages already reach all of the job's receivers."""
+    messages already reach all of the job's receivers. Within a chain, that holds for urgent steps too."""
     urgent = job.notify.level is Urgency.URGENT
     scheduler = alerts.scheduler
     names = find_broken_ancestors(
-        job,
-        scheduler.known_job,
+        _with_chain_parents(scheduler, job.name) or job,
+        partial(_with_chain_parents, scheduler),
         scheduler.state,
         lambda step: scheduler.is_finished_ephemeral(step.name),
         include_slow=urgent,
     )
-    return [one for one in names if urgent or _failure_receivers(alerts, job.name) - _failure_receivers(alerts, one)]
+    receivers = alerts.failure_receivers(job.name) if names else set[RecipientKey]()
+    return [one for one in names if (urgent and not job.chain) or receivers - find_informed(alerts, job, one)]
 
 
-def _failure_receivers(alerts: AlertState, name: str) -> set[RecipientKey]:
-    job = alerts.scheduler.known_job(name)
-    if job is None or NotifyEvent.FAILURE not in job.notify.on:
-        return set()
-    return {receiver_of(job, channel) for channel in alerts.outbox.channel_index.recipients(job)}
+def find_informed(alerts: AlertState, job: Job, blocker: str) -> set[RecipientKey]:
+    """Return those who hear elsewhere of the failure that blocks a job: from the `blocker`, from its steps, or from
+    the job's chain."""
+    scheduler = alerts.scheduler
+    names = [blocker]
+    if (head := scheduler.known_job(blocker)) is not None:
+        names += list_reporting_steps(head, scheduler.state(blocker).outage)
+    if job.chain and blocking_problem(scheduler.state(blocker)):
+        names.append(job.chain)
+    return set[RecipientKey]().union(*map(alerts.failure_receivers, names))

@@ -17,11 +17,13 @@ from dkronpy.core.model.outage import OWNER_CHANNEL, Flapping, NotificationReaso
 from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
-from dkronpy.features.alerts.routing.blocked import with_blocked_outage
+from dkronpy.features.alerts.routing.blocked import find_informed, with_blocked_outage
+from dkronpy.features.alerts.routing.chains import without_outage_of_disabled_chain
 from dkronpy.features.alerts.routing.next_run import ON_REQUEST, NextRuns
 from dkronpy.features.alerts.routing.outages import drop_lapsed_work
 from dkronpy.features.alerts.state import recipients
 from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.chains import list_reporting_steps, list_stand_ins
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_NS, is_flap, update_flapping
 from dkronpy.features.alerts.state.pending import NotificationBatch
 from dkronpy.features.alerts.state.recipients import receiver_of
@@ -38,6 +40,7 @@ class JobEvaluation:
         known = alerts.scheduler.known_job(name)
         finished = alerts.finished_jobs.pop(name, None)
         job, self._last_outage = finished if finished and known is None else (known, None)
+        self._alerts = alerts
         self._scheduler = alerts.scheduler
         self._pending = alerts.pending
         self._outbox = alerts.outbox
@@ -48,6 +51,7 @@ class JobEvaluation:
         self._urgent = alerts.scheduler.is_urgent(self._job)
         self.state = alerts.scheduler.state(name) if known is None else with_blocked_outage(alerts, known, batch.id)
         self.state, self.next_evaluation = drop_lapsed_work(alerts, self.state, name)
+        self.state = without_outage_of_disabled_chain(alerts.scheduler, self._job, self.state)
         self.watched = False
         """Whether the job's next failure needs another evaluation, for its own sake or for its dependents."""
         self._log: dict[RecipientKey, NotifiedRecipient] = {}
@@ -132,7 +136,7 @@ class JobEvaluation:
         if flapping and flapping.is_active and outage.ended and self._has_reached(flapping.failed + FLAPPING_WINDOW_NS):
             flapping = replace(flapping, ended=outage.ended)
         self.state = replace(self.state, outage=outage, flapping=flapping)
-        self.watched = not outage.ended and self._job.name in self._scheduler.dependents
+        self.watched = not outage.ended and (self._job.name in self._scheduler.dependents or len(self._job.steps) > 0)
         if is_notifiable and flapping is not None and not self._urgent and is_flap(flapping, outage, self._now):
             self._notify_flapping(outage, flapping)
         elif outage.ended:
@@ -312,6 +316,7 @@ class JobEvaluation:
         escalation targets of each receiver that has known of the outage for too long."""
         occasions = dict.fromkeys(self._recipients(), NotificationReason.NEWS)
         queue = [*occasions]
+        informed = self._find_informed()
         for receiver in queue:
             yield receiver, occasions[receiver]
             entry = self._log.get(receiver)
@@ -320,7 +325,7 @@ class JobEvaluation:
             for escalation in filter(None, (self._job.notify.escalate, self._outbox.channel(receiver[0]).escalate)):
                 names = escalation.to if self._has_reached(entry.since + escalation.after) else ()
                 for channel in recipients.resolve_channels(self._job, names, self._outbox.channels):
-                    if (other := receiver_of(self._job, channel)) not in occasions:
+                    if (other := receiver_of(self._job, channel)) not in occasions and other not in informed:
                         occasions[other] = NotificationReason.ESCALATED
                         queue.append(other)
 
@@ -373,10 +378,34 @@ class JobEvaluation:
             flapping=flapping,
             team=self._team,
             opened_as=self._opened_as,
+            stand_ins=list_stand_ins(self._job, outage),
         )
 
     def _recipients(self) -> list[RecipientKey]:
-        return [receiver_of(self._job, channel) for channel in self._outbox.channel_index.recipients(self._job)]
+        informed = self._find_informed()
+        return [receiver for receiver in self._alerts.receivers_of(self._job) if receiver not in informed]
+
+    def _find_informed(self) -> Container[RecipientKey]:
+        """Return those who hear of the outage of a chain or a blocked step from another job."""
+        job, outage = self._job, self.state.outage
+        if outage is None or not job.chain_name:
+            return ()
+        if outage.blocked_by and job.chain:
+            return find_informed(self._alerts, job, outage.blocked_by)
+        steps = list_reporting_steps(job, outage)
+        if outage.steps and not steps:  # They have been removed since.
+            return self._alerts.receivers_of(job)
+        counted = (name for name in steps if not self._is_outcounted(name))
+        return set[RecipientKey]().union(*map(self._alerts.failure_receivers, counted))
+
+    def _is_outcounted(self, step: str) -> bool:
+        """Return whether the chain has reached the `notify.after` that it shares with a step, while the step has not,
+        because different steps have failed."""
+        job, own = self._scheduler.known_job(step), self._scheduler.state(step).outage
+        if job is None or own is None or self.state.outage is None or job.notify.after != self._job.notify.after:
+            return False
+        is_short = own.count < job.notify.min_failures <= self.state.outage.count
+        return is_short and not meets_threshold(job, own, self._now)
 
     def _is_entry_valid(self, receiver: RecipientKey) -> bool:
         """Return whether a receiver's log entry is still valid. It is not if the channel was deleted. Nor is it if the

@@ -26,7 +26,7 @@ def list_failed_work(scheduler: SchedulerState, name: str, outage: Outage | None
     if outage is None or not outage.is_broken() or outage.blocked_by:
         return ()
     job = scheduler.known_job(name)
-    is_scheduled = job is not None and not job.runs_only_on_request
+    is_scheduled = job is not None and not (scheduler.head_of(job) or job).runs_only_on_request
     plain = FailedWork(is_scheduled=is_scheduled, run_id=outage.last, time=outage.last, noticed=outage.noticed)
     return outage.work or (plain,)
 

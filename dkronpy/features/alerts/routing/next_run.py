@@ -27,11 +27,13 @@ class NextRuns:
         if name not in self._times:
             self._times[name] = None  # This ends the recursion if the parents form a loop.
             if (job := scheduler.known_job(name)) is not None:
-                self._times[name] = self.after_parents(job) if job.parents else self._by_schedule(job)
+                self._times[name] = self.after_parents(job) if job.parents or job.first_step else self._by_schedule(job)
         return self._times[name]
 
     def after_parents(self, job: Job) -> TimeNs | None:
         """Return the earliest time at which the job's parents start it again, or None if they never will."""
+        if job.first_step:
+            return self.of_job(job.chain)
         if (dependency := job.dependency) is None or self._scheduler.is_finished_ephemeral(job.name):
             return None
         now = self._scheduler.now

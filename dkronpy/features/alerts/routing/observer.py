@@ -18,6 +18,7 @@ from dkronpy.core.values.units import TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import failed_work, outages
 from dkronpy.features.alerts.routing.approvals import announce_request
 from dkronpy.features.alerts.routing.batch import plan_notifications
+from dkronpy.features.alerts.routing.chains import is_by_hand, leaves_out_failure
 from dkronpy.features.alerts.routing.overdue import record_overdue_runs
 from dkronpy.features.alerts.routing.work import identify_work
 from dkronpy.features.alerts.state.alerts import AlertState
@@ -52,6 +53,8 @@ class AlertObserver(PlanObserver):
                 pending.add((name,), scheduler.now)
         if state.is_broken_or_flapping or was_notified or name in pending.open_jobs or name in pending.awaiting_success:
             pending.add((name,), scheduler.now)
+        if job is not None and job.steps:  # they share its urgency, and rest while it is disabled
+            pending.add(filter(pending.open_jobs.__contains__, job.steps), scheduler.now)
         if job is not None and job.parents:  # a broken ancestor may block the job, or inherit its urgency
             pending.add(sorted(scheduler.dependents.keys() & pending.open_jobs), scheduler.now)
         return state
@@ -96,6 +99,8 @@ class AlertObserver(PlanObserver):
             cause = last.cause if last is not None and newest else ""
             after = outages.record_failed_run(alerts, state, job, run, killed_by=killed_by, cause=cause)
             return after if newest else outages.reconcile_older_run(alerts, job, run.first, state, after)
+        if leaves_out_failure(alerts.scheduler, run.first, state.outage):
+            return replace(state, status=alerts.scheduler.state(job.name).status)
         if state.overlaps:
             state = replace(state, overlaps=0)
         # A run that takes too long keeps the outage open, even after a newer run has succeeded.
@@ -112,7 +117,7 @@ class AlertObserver(PlanObserver):
                 problem = outages.RunProblem(OutageKind.UNUSUAL, run.run_id, run.ended_at, anomaly)
                 return outages.record_problem(alerts, state, job.name, problem)
         past_time = run.first.scheduled_time if is_for_past else 0
-        return outages.record_success(alerts, state, job.name, by_hand=run.is_user_triggered, past_time=past_time)
+        return outages.record_success(alerts, state, job.name, by_hand=is_by_hand(run.first), past_time=past_time)
 
     def plan(self, batch: Batch, now: TimeNs) -> None:
         record_overdue_runs(self.alerts, batch, now)

@@ -13,7 +13,7 @@ from dkronpy.core.model.alert_state import StagedNotificationLog
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import SLOW_OUTAGE_KINDS, FailedWork, NotifyEvent, Outage, OutageKind, shorten_nodes
-from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason, Trigger
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason, Trigger
 from dkronpy.core.model.runs.statistics import ExecutionSummary
 from dkronpy.core.planner.missing_nodes import unknown_last_node
 from dkronpy.core.planner.results.counters import DURATION_SAMPLE_SIZE, usual_duration
@@ -22,6 +22,7 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import failed_work
+from dkronpy.features.alerts.routing.chains import find_step_outages, is_by_hand, was_ended_on_purpose
 from dkronpy.features.alerts.routing.next_run import NextRuns
 from dkronpy.features.alerts.routing.work import identify_work
 from dkronpy.features.alerts.state import patterns
@@ -31,6 +32,7 @@ from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS, meets_thres
 
 DISPLACED_RUNS_THRESHOLD: Final = 3
 """How many runs in a row must be skipped or replaced before that is an outage, unless the job is urgent."""
+_MAX_REPORTING_STEPS: Final = 10
 _SHORT_RUN_DIVISOR: Final = 10
 """A run is unusually short if it takes less than a tenth of the usual time."""
 _MIN_USUAL_DURATION_NS: Final = 10 * SECOND
@@ -62,11 +64,12 @@ class RunProblem(NamedTuple):
     is_overdue: bool = False
     """Whether the run waits, so that no further failure may come to reach the job's `notify.after`."""
     work: FailedWork | None = None
+    steps: tuple[str, ...] = ()
 
 
 def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunProblem) -> JobState:
     """Begin or continue the job's outage."""
-    kind, run_id, since, detail, node, where, cause, by_hand, count, is_news, is_overdue, work = problem
+    kind, run_id, since, detail, node, where, cause, by_hand, count, is_news, is_overdue, work, steps = problem
     scheduler = alerts.scheduler
     if is_shadow_job(scheduler, job):
         return state
@@ -78,7 +81,8 @@ def record_problem(alerts: AlertState, state: JobState, job: str, problem: RunPr
     where = shorten_nodes(where or [*filter(None, [node])])
     new = Outage(kind, since, pending.due_time(now), run_id, run_id, count, node, detail)
     is_overdue = is_overdue or kind in SLOW_OUTAGE_KINDS
-    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=is_overdue)
+    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=is_overdue, steps=steps)
+    is_news = is_news or (old is not None and len(old.steps) > 0 and not steps)  # No step tells of this problem.
     if work is not None:
         known = failed_work.list_failed_work(scheduler, job, old)
         new = replace(new, work=failed_work.add_failure(known, work, by_hand=by_hand))
@@ -113,6 +117,7 @@ def _merge_outage(old: Outage, new: Outage, *, is_news: bool) -> Outage:
         first_run = old.run_id or new.run_id
         return replace(new, since=old.since, run_id=first_run, count=count, by_hand=by_hand, overdue=overdue)
     continued = replace(old, count=count, overdue=overdue, ended=0, recovery_due=0, mended_for=0, work=new.work)
+    continued = replace(continued, steps=new.steps)
     newest = None if new.problem is old.problem else new.problem
     return replace(continued, last=new.last, noticed=new.noticed, where=new.where, cause=new.cause, newest=newest)
 
@@ -225,8 +230,9 @@ def _is_notification_overdue(alerts: AlertState, name: str, state: JobState, out
 
 def record_duration(alerts: AlertState, state: JobState, job: str, result: Execution | ExecutionSummary) -> JobState:
     """Return the job's state with the duration of an execution that succeeded."""
-    if result.started is None or result.finished is None:
-        return state
+    definition = alerts.scheduler.known_job(job)
+    if result.started is None or result.finished is None or (definition is not None and definition.steps):
+        return state  # The time of a chain includes its waits, and its steps report their own.
     durations = patterns.update_daily_durations(state.pace, result.finished - result.started, alerts.scheduler.now)
     if durations is state.pace:
         return state
@@ -245,6 +251,8 @@ def record_failed_run(
     failed = [*filter(is_failure, run.last_attempts())]
     if not failed and run.first.limits is not None:  # A user has cancelled the nodes that were waiting.
         return state
+    if failed and all(was_ended_on_purpose(alerts.scheduler, execution) for execution in failed):
+        return state
     if killed_by is not None and all(execution.state is ExecutionState.KILLED for execution in failed):
         if killed_by:
             return state
@@ -253,7 +261,11 @@ def record_failed_run(
             return record_displaced_run(alerts, state, job, failed[0], "replaced", why)
     problem = describe_failure(alerts.scheduler, run, failed, run.ended_at)
     work = identify_work(alerts.scheduler, job, run.first).failure
-    return record_problem(alerts, state, run.job, problem._replace(cause=cause, work=work))
+    problem = problem._replace(cause=cause, work=work)
+    if reports := find_step_outages(alerts.scheduler, run.first):
+        where = [*dict.fromkeys(node for each in reports.values() for node in each.where)]
+        problem = problem._replace(where=where, steps=tuple(reports)[:_MAX_REPORTING_STEPS])
+    return record_problem(alerts, state, run.job, problem)
 
 
 def is_failure(execution: Execution) -> bool:
@@ -268,8 +280,8 @@ def describe_failure(scheduler: SchedulerState, run: Run, failed: Sequence[Execu
     ]
     away = [node for node in lost_on if node not in scheduler.nodes.spools]  # only connected nodes have an entry
     node = away[0] if away and len(away) == len(failed) else ""
-    where = [execution.node for execution in failed]
-    return RunProblem(OutageKind.FAILED, run.run_id, since, "", node, where, by_hand=run.is_user_triggered)
+    where = [execution.node for execution in failed if execution.steps is None]
+    return RunProblem(OutageKind.FAILED, run.run_id, since, "", node, where, by_hand=is_by_hand(run.first))
 
 
 def reconcile_older_run(alerts: AlertState, job: Job, run: Execution, before: JobState, after: JobState) -> JobState:
@@ -294,7 +306,7 @@ def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Exe
     lacks_node = lacks_node or result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED)
     node = find_absent_node(alerts.scheduler, state, job) if lacks_node else ""
     since = result.run_id if result.trigger is Trigger.BACKFILL else result.fire
-    by_hand = result.trigger in USER_TRIGGERS
+    by_hand = is_by_hand(result)
     problem = RunProblem(OutageKind.MISSED, result.run_id, since, detail, node, by_hand=by_hand, runs=result.count)
     problem = problem._replace(work=identify_work(alerts.scheduler, job, result).failure)
     # Users who heard that the run is late expect it to start, and no later fire will show them that it did not.
@@ -306,6 +318,8 @@ def record_missed_run(alerts: AlertState, state: JobState, job: Job, result: Exe
 
 def find_absent_node(scheduler: SchedulerState, state: JobState, job: Job) -> str:
     """Return the first node that could run the job and may come back; "" if there is none."""
+    if job.steps:
+        return ""
     try:
         absent = scheduler.nodes.candidates.for_job(job).absent
     except ValueError:  # the tags are invalid: see `find_nodes`
@@ -319,7 +333,7 @@ def record_displaced_run(
     """Return the job's state after a run was skipped or replaced, as the job's settings allow. That becomes an outage
     if it keeps happening. For an urgent job, it counts like a failure."""
     count = state.overlaps + result.count
-    urgent = result.trigger not in USER_TRIGGERS and alerts.scheduler.is_urgent(job)
+    urgent = not is_by_hand(result) and alerts.scheduler.is_urgent(job)
     outage = state.outage if is_covered(state.outage, OutageKind.MISSED) else None
     keeps_happening = count >= (job.notify.min_failures if urgent else DISPLACED_RUNS_THRESHOLD)
     if outage is not None and not keeps_happening and outage.count + result.count < job.notify.min_failures:
@@ -339,7 +353,8 @@ def record_overlap_skip(alerts: AlertState, state: JobState, job: Job, result: E
     for execution in executions:
         if execution.state is ExecutionState.RUNNING and execution.started:
             took = format_whole_seconds(alerts.scheduler.now - execution.started)
-            return _record_skip(alerts, state, job, result, f"a run has been going on for {took} on {execution.node}")
+            where = execution.node and f" on {execution.node}"
+            return _record_skip(alerts, state, job, result, f"a run has been going on for {took}{where}")
     return _record_skip(alerts, state, job, result, result.error)
 
 
@@ -375,7 +390,7 @@ def _is_last_fire(scheduler: SchedulerState, job: Job, result: Execution) -> boo
 def describe_anomaly(job: Job, before: JobState, result: Execution) -> str:
     """Return what is unusual about a successful execution. Return "" if nothing is, or if the job doesn't subscribe to
     such events. `before` is the job's state before this result."""
-    if NotifyEvent.UNUSUAL not in job.notify.on or result.started is None or result.finished is None:
+    if job.steps or NotifyEvent.UNUSUAL not in job.notify.on or result.started is None or result.finished is None:
         return ""
     if not result.output_size and before.outputs >= DURATION_SAMPLE_SIZE:
         return f"it wrote no output, unlike the {before.outputs} runs before it"

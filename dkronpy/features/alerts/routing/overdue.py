@@ -24,6 +24,7 @@ from dkronpy.core.planner.run import Run
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import DAY, SECOND, DurationNs, TimeNs, format_duration, format_whole_seconds
 from dkronpy.features.alerts.routing import outages
+from dkronpy.features.alerts.routing.chains import is_by_hand
 from dkronpy.features.alerts.routing.outages import RunProblem, is_covered, is_shadow_job
 from dkronpy.features.alerts.routing.waiting_retries import record_waiting_retry
 from dkronpy.features.alerts.routing.work import identify_work
@@ -79,14 +80,14 @@ def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[Execution
                 continue
             kind, detail = overdue
             node = "" if execution.reported or execution.node in scheduler.nodes.spools else execution.node
-            if _is_recorded(scheduler, job.name, kind, node, by_hand=run.is_user_triggered):
+            if _is_recorded(scheduler, job.name, kind, node, by_hand=is_by_hand(run.first)):
                 _block_dependents_again(alerts, batch, job, execution)
                 continue
             if execution.reason == Reason.NO_TARGET:
                 node = outages.find_absent_node(scheduler, state, job)
             where = [execution.node] if execution.node else []
             since = run.run_id if execution.trigger is Trigger.BACKFILL else execution.fire
-            problem = RunProblem(kind, run.run_id, since, detail, node, where, by_hand=run.is_user_triggered)
+            problem = RunProblem(kind, run.run_id, since, detail, node, where, by_hand=is_by_hand(run.first))
             problem = problem._replace(work=identify_work(scheduler, job, execution).failure)
             batch.set_state(scheduler.states, job.name, outages.record_problem(alerts, state, job.name, problem))
 
@@ -99,6 +100,8 @@ def _is_recorded(
     job = scheduler.known_job(name)
     outage = scheduler.state(name).outage
     if job is None or outage is None or (outage.by_hand and not by_hand) or not is_covered(outage, problem, node):
+        return False
+    if outage.steps:  # What a step has reported says nothing about the chain's own delay.
         return False
     return outage.overdue or (job.notify.min_failures == 1 and name not in scheduler.dependents)
 
@@ -159,6 +162,8 @@ def _is_too_long(scheduler: SchedulerState, job: Job, run_id: int, started: Time
     took = now - started
     if job.expected:
         return took > job.expected
+    if job.steps:
+        return False  # A chain may wait for approval, and its steps have limits of their own.
     if job.is_external and took > DAY:
         return False  # by then, an external run counts as lost
     state = scheduler.state(job.name)
@@ -171,6 +176,7 @@ def _was_due_again(scheduler: SchedulerState, job: Job, run_id: int, started: Ti
     """Return whether the job was due again since a run began. This exempts services that are started only once."""
     if scheduler.state(job.name).status_run_id > run_id:
         return True
+    job = (job.first_step and scheduler.head_of(job)) or job
     if job.dependency is not None:
         ends = [last_finished_execution(scheduler.state(name)) for name in job.dependency.names]
         return any(end is not None and end.finished > max(run_id, started) for end in ends)

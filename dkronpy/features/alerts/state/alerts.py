@@ -3,17 +3,20 @@
 from collections import deque
 from collections.abc import Mapping
 
+from dkronpy.core.model.alert_state import RecipientKey
 from dkronpy.core.model.auth.roles import Role
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.outage import Outage
+from dkronpy.core.model.outage import NotifyEvent, Outage
 from dkronpy.core.planner.definitions.teams import Teams
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.values.units import DurationNs, TimeNs
 from dkronpy.features.alerts.model.channel import Channel
 from dkronpy.features.alerts.model.notification import Alarm
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.state.chains import as_routed
 from dkronpy.features.alerts.state.outbox import Outbox
 from dkronpy.features.alerts.state.pending import PendingAlerts
+from dkronpy.features.alerts.state.recipients import receiver_of
 
 
 class AlertState:
@@ -61,3 +64,12 @@ class AlertState:
 
     def team_of(self, name: str, job: Job | None) -> str:
         return self._teams.team_of(name, job)
+
+    def receivers_of(self, job: Job) -> list[RecipientKey]:
+        channels = self.outbox.channel_index.recipients(as_routed(job, self.scheduler.known_job))
+        return [receiver_of(job, channel) for channel in channels]
+
+    def failure_receivers(self, name: str) -> set[RecipientKey]:
+        """Return those whom the messages about a job's failures reach."""
+        job = self.scheduler.known_job(name)
+        return {*self.receivers_of(job)} if job is not None and NotifyEvent.FAILURE in job.notify.on else set()

@@ -197,7 +197,8 @@ class PendingAlerts:
             node = node_of_alarm(subject.name)
             job = ""
             nodes = (node,) if node else ()
-        return find_active_silence(self.silence_index.candidates(subject.name).values(), job, nodes, channel, now)
+        candidates = self.silence_index.candidates(subject.name, subject.stand_ins)
+        return find_active_silence(candidates.values(), job, nodes, channel, now, subject.stand_ins)
 
     def is_silenced(self, notification: Notification, now: TimeNs) -> bool:
         """Return whether all of a waiting notification is about failures that have been silenced since."""

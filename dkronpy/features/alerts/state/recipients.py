@@ -61,12 +61,17 @@ def _receives(channel: Channel, *, urgent: bool) -> bool:
 def rule_matches(rule: RoutingRule, job: Job) -> bool:
     """Return whether every condition of the rule holds for the job. A rule without conditions selects every job."""
     return (
-        (not rule.jobs or matches_any_pattern(job.name, rule.jobs))
+        (not rule.jobs or any(matches_any_pattern(name, rule.jobs) for name in _names_of(job)))
         and rule.tags.items() <= job.tags.items()
         and rule.metadata.items() <= job.metadata.items()
         and (not rule.groups or not set(rule.groups).isdisjoint(job.concurrency_groups))
         and (not rule.owner or rule.owner == job.owner)
     )
+
+
+def _names_of(job: Job) -> tuple[str, ...]:
+    """A step also goes by the name of its chain, and a chain by that of its first step."""
+    return (job.name, job.chain) if job.chain else (job.name, *job.steps[:1])
 
 
 class ChannelIndex:
@@ -84,7 +89,8 @@ class ChannelIndex:
 
     def candidates(self, job: Job) -> dict[str, Channel]:
         """Return the channels that `job_recipients` needs for this job, in their original order."""
-        texts = [("name", job.name), *_exact_texts(job), *(("group", group) for group in job.concurrency_groups)]
+        texts = [("name", name) for name in _names_of(job)]
+        texts += (*_exact_texts(job), *(("group", group) for group in job.concurrency_groups))
         names = {name for field, text in texts for name in self._by_rule.find(field, text)}
         names.update(self.general, filter(self._channels.__contains__, job.notify.to or ()))
         return {name: self._channels[name] for name in sorted(names, key=self._positions.__getitem__)}

@@ -66,8 +66,11 @@ class SilenceIndex:
         own = self._by_job.get(name) if name else None
         return dict(sorted(own.items(), key=lambda item: not item[1].taken)) if own else {}
 
-    def candidates(self, name: str) -> dict[str, Silence]:
+    def candidates(self, name: str, stand_ins: Sequence[str] = ()) -> dict[str, Silence]:
         """Return the silences by id: acknowledgements, then the job's other silences, then the general silences."""
+        if stand_ins:
+            both = self.candidates(name) | self.candidates(stand_ins[0])
+            return dict(sorted(both.items(), key=lambda item: not item[1].taken))
         if not (general := self._by_job.get("")):
             return self.of_job(name)
         if name not in self._general_by_name:
@@ -87,10 +90,15 @@ class SilenceIndex:
 
 
 def find_active_silence(
-    silences: Iterable[Silence], job: str, nodes: Sequence[str], channel: str, now: TimeNs
+    silences: Iterable[Silence],
+    job: str,
+    nodes: Sequence[str],
+    channel: str,
+    now: TimeNs,
+    stand_ins: Sequence[str] = (),
 ) -> Silence | None:
     """Return a silence that holds back a message about this job, these nodes and this channel now."""
-    covering = (silence for silence in silences if silence.covers(job, nodes, channel))
+    covering = (silence for silence in silences if silence.covers(job, nodes, channel, stand_ins))
     return next((silence for silence in covering if silent_until(silence, now) is not None), None)
 
 

@@ -3,10 +3,12 @@
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
+from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.alerts.kinds import CHANNELS, SILENCES
 from dkronpy.features.alerts.model.silence import Silence
+from dkronpy.features.alerts.state.chains import list_stand_ins
 from dkronpy.features.alerts.state.recipients import ChannelIndex
 from dkronpy.features.alerts.state.silences import SilenceIndex, next_window, silent_until
 from dkronpy.storage.catalog.mirror import Mirror
@@ -46,21 +48,23 @@ class ActiveSilences:
         self.until = min(filter(None, changes), default=None)
         """When one of the silences begins or ends next."""
 
-    def candidates(self, job: str) -> Iterable[Silence]:
+    def candidates(self, job: str, stand_ins: Sequence[str] = ()) -> Iterable[Silence]:
         """Return the silences that cover a job, at least on some nodes or for some channels."""
-        return self._index.candidates(job).values()
+        return self._index.candidates(job, stand_ins).values()
 
-    def covering_id(self, job: str, state: JobState) -> str:
+    def covering_id(self, job: Job, state: JobState) -> str:
         """Return the id of a silence that covers a job for all channels, preferably an acknowledgement, or ""."""
-        if not (candidates := self._index.candidates(job)):  # true for most jobs
+        outage = None if state.outage is None or state.outage.ended else state.outage
+        stand_ins = list_stand_ins(job, outage)
+        if not (candidates := self._index.candidates(job.name, stand_ins)):  # true for most jobs
             return ""
-        outage = state.outage
-        nodes = () if outage is None or outage.ended else outage.where
-        return next((id for id, silence in candidates.items() if silence.covers(job, nodes, "")), "")
+        nodes = () if outage is None else outage.where
+        return next((id for id, silence in candidates.items() if silence.covers(job.name, nodes, "", stand_ins)), "")
 
-    def acknowledgement(self, job: str) -> Silence | None:
+    def acknowledgement(self, job: str, stand_ins: Sequence[str] = ()) -> Silence | None:
         """Return the silence with which a user has acknowledged the job's failure."""
-        return next((silence for silence in self._index.of_job(job).values() if silence.taken), None)
+        names = (job, *stand_ins) if len(stand_ins) == 1 else (job,)
+        return next((one for name in names for one in self._index.of_job(name).values() if one.taken), None)
 
 
 class SilenceCache:

@@ -93,7 +93,8 @@ class SilenceWriter(Writer):
         def make(now: TimeNs) -> Silence:
             if job not in self._mirror.jobs:
                 raise JobNotFoundError(job)
-            if failing_since(state_of(self._mirror, job)) is None:
+            names = (job, *self._mirror.jobs[job].value.steps)  # A step fails before its chain's run has ended.
+            if all(failing_since(state_of(self._mirror, name)) is None for name in names):
                 raise NotBrokenError("", f"job {job!r} is not failing: to suppress its next alert, silence it")
             taken = (old for old in silences_of(self._mirror, job).values() if old.taken and not is_over(old, now))
             return spec.to_silence(job, now, by, next((old.reason for old in taken), ""))

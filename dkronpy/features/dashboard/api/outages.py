@@ -18,9 +18,10 @@ from dkronpy.features.alerts.api.scope import AlertScope
 from dkronpy.features.alerts.api.silences import SilenceSchema, describe_silence
 from dkronpy.features.alerts.kinds import SILENCES
 from dkronpy.features.alerts.store.caches import SilenceCache
-from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors
+from dkronpy.storage.catalog.chains import find_affected_descendants, find_blocking_ancestors, without_repeats
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.tables import RecordChange
+from dkronpy.storage.catalog.versions import find_head
 from dkronpy.util.time_slices import cooperatively
 
 _SEVERITY_RANKS: Final = {
@@ -100,13 +101,14 @@ class OutageLister(ContextUser):
         now = self._now()
         stored_silences = dict(self._mirror.table(SILENCES))
         broken: list[_BrokenJob] = []
-        async for name in cooperatively(list(visibility.outages)):
+        async for name in cooperatively(without_repeats(self._mirror, visibility.outages)):
             state = state_of(self._mirror, name)
             if name not in jobs or (outage := state.outage) is None or outage.ended or outage.since > until:
                 continue
-            urgent = jobs[name].value.notify.level is Urgency.URGENT
-            blocks = sum(map(visibility.sees, blocked.get(name, ())))
-            silence = silences.covering_id(name, state)
+            job = jobs[name].value
+            urgent = any(each.notify.level is Urgency.URGENT for each in (job, find_head(self._mirror, job) or job))
+            blocks = sum(map(visibility.sees, {*blocked.get(name, ()), *blocked.get(job.chain, ())}))
+            silence = silences.covering_id(job, state)
             broken.append(_BrokenJob(name, outage, silence, state.is_flapping, urgent, blocks))
         scope = AlertScope(self._context, visibility)
         return len(broken), [

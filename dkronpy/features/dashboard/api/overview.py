@@ -28,6 +28,7 @@ from dkronpy.features.alerts.store.alarms import open_alarms
 from dkronpy.features.alerts.store.silences import SilenceWriter
 from dkronpy.features.dashboard.api.last_day import MINUTES_PER_DAY, LastDayCounters, MinuteTally
 from dkronpy.features.dashboard.api.outages import OutageLister, OutageSchema, latest_first
+from dkronpy.storage.catalog.chains import without_repeats
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.resources import find_jobs_needing
 from dkronpy.util.tasks import shielded
@@ -298,7 +299,7 @@ class OverviewRoutes(ContextResource, tag="cluster"):
             total=len(jobs),
             disabled=sum(name in jobs for name in self._mirror.disabled),
             failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
-            in_outage=len(visibility.outages),
+            in_outage=len(without_repeats(self._mirror, visibility.outages)),
             shadow=sum(name in jobs for name in self._mirror.shadows),
             moving=sum(name in jobs for name in self._context.jobs_marked("counterpart")),
         )
