@@ -132,9 +132,10 @@ class Client:
             return self._send_once("PUT", path, idempotency_key, headers, body=body, query=query)
         return self._request("PUT", path, body=body, headers=headers)
 
-    def delete_job(self, name: str) -> shapes.Job:
-        """Delete a job, and return it as it was. `undelete_job` can bring it back for 7 days."""
-        return self._request("DELETE", _job_path(name))
+    def delete_job(self, name: str, *, force: bool = False) -> shapes.Job:
+        """Delete a job, or a chain with its steps, and return it as it was. `undelete_job` can bring it back for 7
+        days. `force` deletes a chain even if a run has yet to run a step with `on`."""
+        return self._request("DELETE", _job_path(name), query={"force": "true"} if force else None)
 
     def deleted_jobs(self) -> list[shapes.DeletedJob]:
         """Return the deleted jobs that can be brought back, the last deleted first."""
@@ -393,17 +394,19 @@ class Client:
         roles: Sequence[str] = (),
         variables: Sequence[str] = (),
         chains: Sequence[str] = (),
+        end_runs: bool = False,
     ) -> list[shapes.Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
         With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels`, `groups`,
         `roles`, `secrets` and the cluster's `variables` that you will create first. `strict` makes warnings errors.
         `prune` disables the other jobs of the `applied_set`, or deletes them with `delete`; `force` does so even if it
-        looks like a mistake. The jobs replace the `chains`, whose other stored steps are deleted."""
+        looks like a mistake. The jobs replace the `chains`, whose other stored steps are deleted. `end_runs` kills the
+        open runs of the chains that get a new version."""
         pending = {"calendars": calendars, "channels": channels, "groups": groups, "roles": roles, "secrets": secrets}
         pending["variables"] = variables
         options = {"strict": strict, "applied_set": applied_set, "prune": prune, "delete": delete, "force": force}
-        options |= {"chains": chains}
+        options |= {"chains": chains, "end_runs": end_runs}
         body = {"jobs": jobs, "dry_run": dry_run} | {key: value for key, value in (pending | options).items() if value}
         return self._request("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
 

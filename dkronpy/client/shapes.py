@@ -211,6 +211,8 @@ class ChainStep(TypedDict):
     """A job's part in one run of a chain."""
 
     job_name: str
+    chain: str
+    """The chain in whose run it is a step; else empty."""
     parents: dict[str, str]
     """The steps that it runs after, and how each must end."""
     state: str
@@ -907,6 +909,10 @@ class Job(TypedDict):
     """The set that has applied the job, and may prune it; empty if there is none."""
     pruned: bool
     """Whether it is disabled because its set was applied without it."""
+    retired: bool
+    """Whether this step or chain was removed, and only stays until the open runs that have it have ended."""
+    unfinished_steps: list[str]
+    """The steps of a chain that an apply has changed before it was stopped. Runs get the version before that."""
 
 
 class JoinCommand(TypedDict):

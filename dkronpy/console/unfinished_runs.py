@@ -1,14 +1,15 @@
-"""Tells the user which runs continue after their job was disabled or deleted, and how to end them."""
+"""Ends the unfinished runs of a job, or tells the user which continue after it was disabled or deleted."""
 
 import math
 import shlex
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.client import ClientError, NotFound
-from dkronpy.console.context import CommandContext
+from dkronpy.client import ClientError, Conflict, NotFound
+from dkronpy.console.context import CommandContext, CommandError, ExitCode
 from dkronpy.console.output import sanitize
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
@@ -27,8 +28,25 @@ def list_unfinished(context: CommandContext, job: str) -> list[Execution]:
         raise
 
 
-def _list_running(context: CommandContext, job: str) -> list[Execution]:
-    return _sort_for_ending(each for each in context.client.busy() if each["job_name"] == job)
+def kill_unfinished(context: CommandContext, job: str) -> None:
+    """Raises CommandError if there is nothing to kill."""
+    unfinished = list_unfinished(context, job)
+
+    def kill_each() -> Iterator[Execution]:
+        for execution in unfinished:
+            try:
+                yield context.client.kill(job, execution["id"])
+            except Conflict as error:  # It has just ended, or runs outside the cluster.
+                context.warn(f"{execution['id']}: {error}")
+
+    if not context.output.print_each(kill_each(), lambda execution: f"Killing {execution['id']}."):
+        raise CommandError(f"job {job} has no execution to kill", ExitCode.NOT_FOUND)
+    if any(execution["trigger"] == "backfill" for execution in unfinished):
+        context.note(f"To end the rest of its backfill: dkron backfill cancel {job}")
+
+
+def _list_running(context: CommandContext, *jobs: str) -> list[Execution]:
+    return _sort_for_ending(each for each in context.client.busy() if each["job_name"] in jobs)
 
 
 def _sort_for_ending(executions: Iterable[Execution]) -> list[Execution]:
@@ -42,8 +60,10 @@ def _sort_for_ending(executions: Iterable[Execution]) -> list[Execution]:
     return sorted(executions, key=start_time, reverse=True)
 
 
-def note_deleted(context: CommandContext, job: str) -> None:
-    _note_continuing(context, job, _fetch(context, job, lambda: _list_running(context, job)))
+def note_deleted(context: CommandContext, *jobs: str) -> None:
+    running = _fetch(context, join_names(jobs), lambda: _list_running(context, *jobs))
+    for job in jobs:
+        _note_continuing(context, job, [each for each in running if each["job_name"] == job])
 
 
 def note_disabled(context: CommandContext, job: str) -> None:

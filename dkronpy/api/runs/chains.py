@@ -38,6 +38,8 @@ class ChainStepSchema(msgspec.Struct, frozen=True):
     """A job's part in one run of a chain."""
 
     job_name: str
+    chain: str
+    """The chain in whose run it is a step; else empty."""
     parents: dict[str, ParentOutcome]
     """The steps that it runs after, and how each must end."""
     state: StepState
@@ -126,6 +128,7 @@ def _describe(
     is_blocked = step.state is StepState.BLOCKED
     return ChainStepSchema(
         job_name=step.job,
+        chain=step.chain,
         parents={parent.job: parent.on for parent in step.parents if parent.job in visible_steps},
         state=step.state,
         detail=_explain(step, join_names(causes) if causes else "a job that your roles don't show"),

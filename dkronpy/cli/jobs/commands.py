@@ -7,21 +7,20 @@ from collections import deque
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.jobs.chains import list_deletions, list_undeletions, show_chain
+from dkronpy.cli.jobs.chains import describe_chain, without_steps
 from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents, describe_placement, note_set
 from dkronpy.cli.jobs.schedules import build_fire_listing
-from dkronpy.client import ClientError, Conflict, NotFound, Refused
-from dkronpy.console.chain_names import fetch_job_or_steps, fetch_steps, or_chain
-from dkronpy.console.context import CommandContext, CommandError, ExitCode
+from dkronpy.client import ClientError, NotFound, Refused
+from dkronpy.console.context import CommandContext
 from dkronpy.console.job_words import describe_script
 from dkronpy.console.output import Column, Detail, Listing, OutputFormat, format_pairs, state_style
 from dkronpy.console.parser import CommandParser, add_count, add_flag, add_pairs, add_time
 from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
-    from dkronpy.client import Chain, DeletedJob, Execution, Explanation, Job, NearbyFire
+    from dkronpy.client import Chain, DeletedJob, Explanation, Job, NearbyFire
 
 _VERDICT_STYLES = {
     **dict.fromkeys(("ran", "will_run"), "green"),
@@ -57,7 +56,7 @@ def add_commands(commands: CommandParser) -> None:
     group.sections = _HELP_SECTIONS
     _add_list_command(group)
 
-    show = group.add_command("show", or_chain(show_job, show_chain), "show a job, its state and its results")
+    show = group.add_command("show", show_job, "show a job, its state and its results")
     show.examples = ["dkron job show backup --format yaml > backup.yml"]
     show.add_argument("name", metavar="JOB")
 
@@ -65,6 +64,7 @@ def add_commands(commands: CommandParser) -> None:
     delete.examples = ["dkron job delete old-report"]
     delete.add_argument("names", metavar="JOB", nargs="+")
     add_flag(delete, "--purge", "delete them for good, and also deleted jobs with these names")
+    add_flag(delete, "--force", "delete a chain even if a run has yet to clean up")
 
     undelete = group.add_command("undelete", undelete_jobs, "bring back deleted jobs with their versions and history")
     undelete.details = "Without JOB, lists the jobs that can be brought back. Name parents before their dependent jobs."
@@ -80,24 +80,21 @@ def add_commands(commands: CommandParser) -> None:
         switch.set_defaults(disabled=verb == "disable")
         switch.add_argument("names", metavar="JOB", nargs="+")
 
-    kill = group.add_command(
-        "kill", or_chain(kill_job, _kill_chain), "kill a job's running and queued executions, but keep its schedule"
-    )
+    kill = group.add_command("kill", kill_job, "kill a job's running and queued executions, but keep its schedule")
+    kill.details = "A chain starts no further steps, except those with `on`, which clean up."
     kill.add_argument("name", metavar="JOB")
 
-    toggle = group.add_command("toggle", or_chain(toggle_job), "disable an enabled job, or enable a disabled one")
+    toggle = group.add_command("toggle", toggle_job, "disable an enabled job, or enable a disabled one")
     toggle.add_argument("name", metavar="JOB")
 
-    upcoming = group.add_command(
-        "next", or_chain(list_next_fires), "show the next run times of a job, in its time zone"
-    )
+    upcoming = group.add_command("next", list_next_fires, "show the next run times of a job, in its time zone")
     upcoming.examples = ["dkron job next backup --count 20"]
     upcoming.add_argument("name", metavar="JOB")
     add_count(upcoming, "--count", "N", "how many", default=5)
 
     explain = group.add_command(
         "explain",
-        or_chain(explain_job, _explain_chain),
+        explain_job,
         "explain why a job ran, did not run, ran late or will run, and who was notified",
     )
     explain.examples = ["dkron job explain backup", "dkron job explain backup --at 2026-11-20T02:30"]
@@ -127,6 +124,7 @@ def _add_list_command(group: CommandParser) -> None:
     listing.add_argument("--shadow", choices=["true", "false"], help="only shadow jobs, or only normal jobs")
     add_pairs(listing, "--tag", "only jobs with this tag")
     add_pairs(listing, "--metadata", "only jobs with this metadata")
+    add_flag(listing, "--steps", "also list the steps of chains, as JSON and YAML always do")
     listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
     add_flag(listing, "--reverse", "reverse the order")
 
@@ -170,7 +168,9 @@ def _format_schedules(job: Job) -> str:
 
 
 def _get_command(job: Job) -> str:
-    """Return what the job runs: a command, a script, or a request's URL."""
+    """Return what the job runs: a command, a script, a request's URL, or steps."""
+    if steps := job.get("steps"):
+        return f"steps: {', '.join(step.removeprefix(f'{job["name"]}-') for step in steps)}"
     config = job["executor_config"] or {}
     return config.get("command") or describe_script(job) or config.get("url", "")
 
@@ -185,7 +185,13 @@ def list_jobs(context: CommandContext, arguments: Namespace) -> None:
         **({"_order": "DESC"} if arguments.reverse else {}),
     }
     empty = "No jobs match." if query else "No jobs yet. To create some: dkron apply FILE"
-    context.output.print_rows(context.client.jobs(query), build_job_listing(context.now), empty)
+    jobs = context.client.jobs(query)
+    if not (arguments.steps or context.output.format.is_structured):
+        jobs = without_steps(jobs)
+        if arguments.disabled == "false" and any(job.get("chain") for job in jobs):
+            disabled = context.client.jobs({"disabled": "true", "scripts": "false"})
+            jobs = without_steps(jobs, [job["name"] for job in disabled])
+    context.output.print_rows(jobs, build_job_listing(context.now), empty)
 
 
 @contextmanager
@@ -207,11 +213,15 @@ def show_job(context: CommandContext, arguments: Namespace) -> None:
     shows_silences = context.output.format is OutputFormat.PRETTY and "silenced" in job
     silences = context.client.silences(job["name"]) if shows_silences else ()
     where = ""
+    steps: Sequence[Detail] = ()
     if not context.output.format.is_structured:
         with suppress(NotFound):  # A one-time job may have deleted itself meanwhile.
-            where = describe_placement(context.client.placement(job["name"]))
+            if not job.get("steps"):
+                where = describe_placement(context.client.placement(job["name"]))
+            elif context.output.format is OutputFormat.PRETTY:
+                steps = [*describe_chain(context, job)]
     context.output.print_details(
-        {**job, "runs": where} if where else job, *describe_job(job, context.now, silences, where)
+        {**job, "runs": where} if where else job, *describe_job(job, context.now, silences, where), *steps
     )
 
 
@@ -222,18 +232,13 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
     deleted: list[Job | DeletedJob] = []
 
     remaining = deque[str](arguments.names)
-    chains: dict[str, str] = {}
 
     def delete_each() -> Iterator[Job | DeletedJob]:
         while remaining:
             name = remaining.popleft()
             try:
-                deleted.append(context.client.delete_job(name))
+                deleted.append(context.client.delete_job(name, force=arguments.force))
             except NotFound:
-                if steps := fetch_steps(context.client, name):
-                    remaining.extendleft(reversed([*list_deletions(steps)]))
-                    chains.update((job["name"], name) for job in steps)
-                    continue
                 if not arguments.purge:
                     raise
                 deleted.append(context.client.purge_job(name)[0])
@@ -243,9 +248,9 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
             yield deleted[-1]
 
     def describe(job: Job | DeletedJob) -> str:
-        name = chains.get(job["name"], job["name"])
+        name = job["name"]
         way_back = " for good." if arguments.purge else f". To bring it back: dkron job undelete {name}"
-        return f"Deleted job {job['name']}{way_back}"
+        return f"Deleted {_name_with_kind(job)}{way_back}"
 
     try:
         context.output.print_each(delete_each(), describe)
@@ -256,7 +261,11 @@ def delete_jobs(context: CommandContext, arguments: Namespace) -> None:
     finally:
         for job in deleted:
             if job.get("running"):
-                note_deleted(context, job["name"])
+                note_deleted(context, *cast("Job", job).get("steps") or [job["name"]])
+
+
+def _name_with_kind(job: Mapping[str, Any]) -> str:
+    return f"{'chain' if job.get('steps') else 'job'} {job['name']}"
 
 
 _DELETED_JOB_LISTING: Final = Listing(
@@ -270,20 +279,12 @@ _DELETED_JOB_LISTING: Final = Listing(
 
 def undelete_jobs(context: CommandContext, arguments: Namespace) -> None:
     if arguments.names:
-        jobs = (job for name in arguments.names for job in _undelete(context, name))
-        context.output.print_each(jobs, lambda job: f"Brought back job {job['name']}.")
+        jobs = map(context.client.undelete_job, arguments.names)
+        context.output.print_each(jobs, lambda job: f"Brought back {_name_with_kind(job)}.")
     else:
-        context.output.print_rows(context.client.deleted_jobs(), _DELETED_JOB_LISTING, "No deleted jobs.")
-
-
-def _undelete(context: CommandContext, name: str) -> Iterator[Job]:
-    """Bring back a job, or else the steps of a chain."""
-    try:
-        yield context.client.undelete_job(name)
-    except NotFound:
-        if not (steps := list_undeletions(context.client.deleted_jobs(), name)):
-            raise
-        yield from map(context.client.undelete_job, steps)
+        deleted = context.client.deleted_jobs()
+        shown = deleted if context.output.format.is_structured else without_steps(deleted)
+        context.output.print_rows(shown, _DELETED_JOB_LISTING, "No deleted jobs.")
 
 
 def detach_job(context: CommandContext, arguments: Namespace) -> None:
@@ -303,13 +304,12 @@ def toggle_job(context: CommandContext, arguments: Namespace) -> None:
 def set_disabled(context: CommandContext, arguments: Namespace) -> None:
     state = "disabled" if arguments.disabled else "enabled"
     # Reading all jobs first means that a mistyped name changes nothing.
-    firsts = [fetch_job_or_steps(context.client, name)[0] for name in arguments.names]
-    was_disabled = {job["name"]: job["disabled"] for job in firsts}
+    was_disabled = {job["name"]: job["disabled"] for job in map(context.client.job, arguments.names)}
 
     def describe(job: Job) -> str:
         if was_disabled[job["name"]] == job["disabled"]:
             return f"Job {job['name']} is already {state}."
-        return f"{state.title()} job {job['name']}."
+        return f"{state.title()} {_name_with_kind(job)}."
 
     results = (context.client.set_disabled(name, arguments.disabled) for name in was_disabled)
     for job in context.output.print_each(results, describe):
@@ -329,28 +329,10 @@ def _note_consequences(context: CommandContext, job: Job) -> None:
         note_disabled(context, job["name"])
 
 
-def _kill_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> None:
-    """Handlers are spared, because they clean up after the others."""
-    kill_job(context, arguments, [job["name"] for job in steps if job["on"] == "success"])
+def kill_job(context: CommandContext, arguments: Namespace) -> None:
+    from dkronpy.console.unfinished_runs import kill_unfinished
 
-
-def kill_job(context: CommandContext, arguments: Namespace, steps: Sequence[str] = ()) -> None:
-    from dkronpy.console.unfinished_runs import list_unfinished
-
-    name = arguments.name
-    unfinished = [(job, execution) for job in steps or (name,) for execution in list_unfinished(context, job)]
-
-    def kill_each() -> Iterator[Execution]:
-        for job, execution in unfinished:
-            try:
-                yield context.client.kill(job, execution["id"])
-            except Conflict as error:  # It has just ended, or runs outside the cluster.
-                context.warn(f"{execution['id']}: {error}")
-
-    if not context.output.print_each(kill_each(), lambda execution: f"Killing {execution['id']}."):
-        raise CommandError(f"job {name} has no execution to kill", ExitCode.NOT_FOUND)
-    if any(execution["trigger"] == "backfill" for _, execution in unfinished):
-        context.note(f"To end the rest of its backfill: dkron backfill cancel {name}")
+    kill_unfinished(context, arguments.name)
 
 
 def list_next_fires(context: CommandContext, arguments: Namespace) -> None:
@@ -370,10 +352,6 @@ def _describe_recipients(explanation: Explanation) -> Iterable[Detail]:
             yield Detail(f"  {label}", recipient["explanation"], "red" if recipient["state"] == "undelivered" else "")
 
 
-def _explain_chain(context: CommandContext, arguments: Namespace, _steps: Sequence[Job]) -> None:
-    explain_job(context, arguments, with_steps=True)
-
-
 def _fetch_explained_run(context: CommandContext, explanation: Explanation) -> Chain | None:
     from dkronpy.cli.runs.chains import fetch_newest_run
 
@@ -382,7 +360,7 @@ def _fetch_explained_run(context: CommandContext, explanation: Explanation) -> C
     return fetch_newest_run(context, explanation["job"])
 
 
-def explain_job(context: CommandContext, arguments: Namespace, *, with_steps: bool = False) -> None:
+def explain_job(context: CommandContext, arguments: Namespace) -> None:
     with _pointing_to_kept_runs(context, arguments.name):
         explanation = context.client.explain(arguments.name, arguments.at, minute=True, around=_NEARBY_FIRE_COUNT)
     definition = explanation["definition"] or {}
@@ -391,12 +369,14 @@ def explain_job(context: CommandContext, arguments: Namespace, *, with_steps: bo
     verdict = explanation["verdict"].replace("_", " ")
     data: Mapping[str, object] = explanation
     steps: Iterable[Detail] = ()
-    if with_steps and (chain := _fetch_explained_run(context, explanation)):
+    if definition.get("steps") and (chain := _fetch_explained_run(context, explanation)):
+        from dkronpy.cli.runs.chain_parts import find_outcome, list_own_steps
         from dkronpy.cli.runs.chains import describe_run
 
-        states = {step["job_name"]: step["state"] for step in chain["steps"]}
-        data = {**explanation, "chain_state": chain["state"], "steps": states}
-        steps = describe_run(chain, "The chain" if explanation["executions"] else "Newest run")
+        name = explanation["job"]
+        states = {step["job_name"]: step["state"] for step in list_own_steps(chain, name)}
+        data = {**explanation, "chain_state": find_outcome(chain, name), "steps": states}
+        steps = describe_run(chain, name, "The chain" if explanation["executions"] else "Newest run")
     context.output.print_details(
         data,
         Detail("Job", explanation["job"]),

@@ -19,6 +19,8 @@ def describe_job_state(job: Job) -> str:
     waiting = job.get("waiting", 0)
     if running := job["running"] - waiting:
         return f"running ({running})" if running > 1 else "running"
+    if job.get("retired"):
+        return "retired"
     if job.get("pruned"):
         return f"disabled (pruned from {job['applied_set']})"
     if job["disabled"]:
@@ -137,6 +139,7 @@ def _describe_schedule(job: Job) -> Iterator[Detail]:
     window = f" within {depends_on['window']}" if depends_on.get("require") == "all" and not job.get("chain") else ""
     yield Detail("First step of" if job.get("first_step") else "Step of", job.get("chain", ""))
     yield Detail("Condition", "" if job.get("on", "success") == "success" else job["on"])
+    yield Detail("Undoes", ", ".join(job.get("undoes", ())))
     yield Detail("Runs after", describe_parents(job).removeprefix("after ") + window)
     yield Detail("Parents' runs", "the newest" if depends_on.get("match") == "newest" else "")
 

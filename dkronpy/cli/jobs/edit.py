@@ -9,7 +9,6 @@ from dkronpy.cli.jobs.apply.changes import format_diff, print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.details import note_set
 from dkronpy.client import Conflict, Job, NotFound
-from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, CommandError, UsageError
 from dkronpy.console.files import refuse_repeats, refuse_unread_files
 from dkronpy.console.parser import CommandParser, add_pairs
@@ -36,9 +35,7 @@ _SHADOW_REMARK: Final = "The job stays a shadow unless you write `shadow: false`
 
 
 def add_commands_to(group: CommandParser) -> None:
-    edit = group.add_command(
-        "edit", or_chain(edit_job, _refuse_chain), "change a job in an editor, or with options", aliases=["update"]
-    )
+    edit = group.add_command("edit", edit_job, "change a job in an editor, or with options", aliases=["update"])
     edit.details = _HELP_DETAILS
     edit.examples = [
         "dkron job edit backup",
@@ -54,21 +51,10 @@ def add_commands_to(group: CommandParser) -> None:
     add_pairs(edit, "--tag", "replace all tags of the job")
     add_pairs(edit, "--set", "any other field, such as timezone, timeout or headers.Accept", "FIELD=VALUE")
 
-    rename = group.add_command(
-        "rename", or_chain(rename_job, _refuse_chain), "rename a job, with its history, dependents and silences"
-    )
+    rename = group.add_command("rename", rename_job, "rename a job, with its history, dependents and silences")
     rename.examples = ["dkron job rename backup db-backup"]
     rename.add_argument("name", metavar="JOB")
     rename.add_argument("new_name", metavar="NEW")
-
-
-def _refuse_chain(_context: CommandContext, _arguments: Namespace, steps: Sequence[Job]) -> None:
-    chain = steps[0]["chain"]
-    fixes = [
-        f"Change its file, and apply that. To rename the chain, write renamed_from: {chain} there.",
-        f"To get a file: dkron job export {chain}",
-    ]
-    raise UsageError(f"{chain} is a chain of the jobs {', '.join(job['name'] for job in steps)}", fixes)
 
 
 def rename_job(context: CommandContext, arguments: Namespace) -> None:

@@ -4,7 +4,6 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext
 from dkronpy.console.job_words import describe_idle_state
 from dkronpy.console.output import Listing, OutputFormat, sanitize, state_style
@@ -17,9 +16,7 @@ _EDGE_LISTING = Listing(keys="parent job on require window met")
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command(
-        "graph", or_chain(show_graph), "show which jobs depend on which, and what they still wait for"
-    )
+    command = group.add_command("graph", show_graph, "show which jobs depend on which, and what they still wait for")
     command.details = "With JOB, shows only that job, its direct and indirect parents, and its dependents."
     command.examples = ["dkron job graph", "dkron job graph report"]
     command.add_argument("name", metavar="JOB", nargs="?")

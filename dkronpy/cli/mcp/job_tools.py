@@ -16,7 +16,7 @@ from dkronpy.cli.mcp.answers import MAX_ROWS, format_rows, hide_passwords, mark_
 from dkronpy.cli.mcp.arguments import JobName, Skip, Time, build_period_query
 from dkronpy.cli.mcp.commands import CommandRunner
 from dkronpy.client import Act, Client, Job, Unavailable
-from dkronpy.console.chain_names import fetch_steps
+from dkronpy.console.chain_names import fetch_step_names
 from dkronpy.console.context import CommandError
 from dkronpy.console.output import Column, format_cell
 from dkronpy.console.terminal import format_time
@@ -97,7 +97,7 @@ class JobTools:
         """The audit log, newest first: who changed, disabled, deleted, ran, silenced or paused what, with old and new
         values."""
         query = {"job_values": "true", **build_period_query(since, until)}
-        names = [job, *(step["name"] for step in fetch_steps(self._client, job))]
+        names = [job, *fetch_step_names(self._client, job)]
         logs = (self._client.activity({**query, "name": name} if name else query) for name in names)
         events = merge(*logs, key=lambda event: datetime.fromisoformat(event["at"]), reverse=True)
         return paginate(map(_describe_event, events), skip, MAX_ROWS) or "No event matches."

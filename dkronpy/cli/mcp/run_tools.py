@@ -1,6 +1,6 @@
 """The tools for runs and their output. Assistants read the docstrings of the public methods."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from heapq import merge
 from itertools import islice
@@ -11,10 +11,11 @@ from pydantic import Field
 from dkronpy.cli.mcp.answers import MAX_ANSWER_CHARS, MAX_ROWS, format_rows, hide_passwords, mark_as_data, paginate
 from dkronpy.cli.mcp.arguments import JobName, Skip, Time, build_period_query
 from dkronpy.cli.mcp.commands import CommandRunner
+from dkronpy.cli.runs.chain_parts import list_own_steps
 from dkronpy.cli.runs.executions import ALL_STATES, build_execution_listing
 from dkronpy.cli.runs.logs import fetch_newest_execution, filter_started
 from dkronpy.client import Client, Execution
-from dkronpy.console.chain_names import fetch_steps
+from dkronpy.console.chain_names import fetch_step_names
 from dkronpy.console.context import CommandError, ExitCode
 from dkronpy.console.output import Column
 from dkronpy.util.plain_text import sanitize_text
@@ -46,7 +47,7 @@ class RunTools:
         missed and waiting runs are among them, with the cause. An id is RUN-ATTEMPT-NODE."""
         query = {"status": status, "node": node, "last_line": "true", **build_period_query(since, until)}
         columns = [*_list_columns(), Column("PRINTED", lambda execution: execution.get("last_line", ""))]
-        rows = paginate(format_rows(self._list(job, query), columns), skip, MAX_ROWS)
+        rows = paginate(format_rows(self._list([job], query), columns), skip, MAX_ROWS)
         return mark_as_data(rows) or "No run matches."
 
     def search_output(
@@ -59,7 +60,8 @@ class RunTools:
     ) -> str:
         """Find the runs that printed a text, newest first, each with the first such line and its offset."""
         query = {"output": text, "ignore_case": "true", **build_period_query(since, until)}
-        hits = [*islice(self._list(job, query), skip, skip + _MAX_HITS + 1)]
+        names = fetch_step_names(self._client, job) or [job]
+        hits = [*islice(self._list(names, query), skip, skip + _MAX_HITS + 1)]
         columns = [*_list_columns()[:4], Column("OFFSET", lambda execution: self._find_line(execution, text))]
         rows = paginate(format_rows(hits, columns), 0, _MAX_HITS, more=f"repeat the call with skip={skip + _MAX_HITS}")
         return mark_as_data(rows) or f"No output has this text, since {since or 'ever'}. {_UNSEEN_OUTPUT}"
@@ -91,8 +93,7 @@ class RunTools:
     def run_job(self, job: JobName, parameters: Parameters = None) -> str:
         """Start a stored job now, as it is defined. Returns at once: list_runs shows how it goes."""
         answer = self._commands.run("job run", job, param=_format_parameters(parameters)).check()
-        first, *_ = fetch_steps(self._client, job) or [self._client.job(job)]
-        if approval := first.get("approval"):
+        if approval := self._client.job(job).get("approval"):
             return f"{job} has not started: the run waits until a person with the role {approval['role']} approves it."
         return answer
 
@@ -101,23 +102,23 @@ class RunTools:
         the newest failure. Dependent jobs follow."""
         return self._commands.run("job rerun", job, *filter(None, [run])).check()
 
-    def _list(self, job: str, query: dict[str, str]) -> Iterator[Execution]:
-        names = [step["name"] for step in fetch_steps(self._client, job)] or [job]
+    def _list(self, names: Sequence[str], query: dict[str, str]) -> Iterator[Execution]:
         filters = {"output_size_limit": "0", **{name: value for name, value in query.items() if value}}
         pages = (self._client.executions(name, filters, page=MAX_ROWS + 1) for name in names)
         return merge(*pages, key=lambda execution: -execution["group"])
 
     def _find_executions(self, job: str, run: str) -> list[Execution]:
         """Return the executions of a run that have started, the most telling one last."""
-        steps = fetch_steps(self._client, job)
+        is_chain = bool(fetch_step_names(self._client, job))
+        if is_chain and run.endswith("-"):  # The id of a chain's own execution has no node.
+            run = run.partition("-")[0]
         if "-" in run:
-            return [self._client.execution("" if steps else job, run, output=False)]
-        first = steps[0]["name"] if steps else job
-        if not run and (newest := fetch_newest_execution(self._client, first)):
+            return [self._client.execution("" if is_chain else job, run, output=False)]
+        if not run and (newest := fetch_newest_execution(self._client, job)):
             run = newest["run_id"]
         executions: list[Execution] = []
-        if run and steps:
-            runs = (each for step in self._client.chain(first, run)["steps"] for each in step["runs"])
+        if run and is_chain:
+            runs = (each for step in list_own_steps(self._client.chain(job, run), job) for each in step["runs"])
             executions = [execution for each in runs for execution in each["executions"]]
         elif run:
             executions = self._client.run_result(job, run, output=False)["executions"]

@@ -4,7 +4,6 @@ from argparse import Namespace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext
 from dkronpy.console.output import Column, Listing, OutputFormat, state_style
 from dkronpy.console.parser import CommandParser, add_count, add_flag, add_time, parse_time
@@ -19,9 +18,7 @@ _MAX_LISTED_FIRES = 20
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command(
-        "backfill", or_chain(start_backfill), "run a job for past times of its current schedule"
-    )
+    command = group.add_command("backfill", start_backfill, "run a job for past times of its current schedule")
     command.examples = [
         "dkron job backfill report --from 2026-11-01 --to 2026-11-20 --dry-run",
         "dkron job backfill report --from 7d --policy failed --parallel 4",
@@ -43,7 +40,7 @@ def add_commands_to(group: CommandParser) -> None:
 def add_commands(commands: CommandParser) -> None:
     group = commands.add_group("backfill", "show and cancel backfills")
     group.add_command("list", list_backfills, "list the latest backfill of each job")
-    cancel = group.add_command("cancel", or_chain(cancel_backfill), "cancel a backfill; runs in flight continue")
+    cancel = group.add_command("cancel", cancel_backfill, "cancel a backfill; runs in flight continue")
     cancel.add_argument("name", metavar="JOB")
 
 

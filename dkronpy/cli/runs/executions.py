@@ -10,10 +10,13 @@ from itertools import islice, product
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.runs import files, logs, stats
+from dkronpy.client import NotFound
+from dkronpy.console.chain_names import fetch_step_names
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
 from dkronpy.console.output import Column, Detail, Listing, format_cell, format_pairs, state_style
 from dkronpy.console.parser import CommandParser, add_count, add_flag, add_pairs, add_repeatable, add_time
 from dkronpy.console.terminal import format_elapsed, format_seconds, format_time
+from dkronpy.console.unfinished_runs import kill_unfinished
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
@@ -45,6 +48,8 @@ def add_commands(commands: CommandParser) -> None:
             "job", metavar="JOB", nargs="?", default="", help="needed if the ID occurs in several jobs"
         )
         command.add_argument("id", metavar="ID", help="the id that `dkron execution list` shows, or an external id")
+        if name == "kill":
+            command.details = "The name of a job or chain in place of ID stands for all its unfinished executions."
         if name == "output":
             command.add_argument("--follow", "-f", action="store_true", help="continue until the execution ends")
 
@@ -143,10 +148,11 @@ def build_execution_listing(now: datetime) -> Listing:
         Column("EXIT", lambda execution: format_cell(execution["exit_code"]), drop_rank=4, align_right=True),
         Column("CHECK", lambda execution: execution.get("check", ""), drop_rank=4, style=state_style),
         Column("CAUSE", describe_cause, drop_rank=5, min_width=12),
+        Column("PARAMETERS", lambda execution: format_pairs(execution["env"]), drop_rank=5, min_width=12),
         Column("NODE", "node_name", drop_rank=7),
         Column("TRIGGER", name_trigger, drop_rank=8),
         keys="job_name id state fire_time started_at finished_at exit_code node_name attempt group trigger reason "
-        "error count output_size check delay_seconds",
+        "error count output_size check delay_seconds env",
     )
 
 
@@ -226,7 +232,11 @@ def show_execution(context: CommandContext, arguments: Namespace) -> None:
 
 
 def show_output(context: CommandContext, arguments: Namespace) -> None:
-    (logs.follow_output if arguments.follow else logs.print_output)(context, *_resolve_execution(context, arguments))
+    job, id = _resolve_execution(context, arguments)
+    if id.endswith("-") and fetch_step_names(context.client, job):  # The id of a chain's execution has no node.
+        logs.print_chain_output(context, job, id, follow=arguments.follow)
+    else:
+        (logs.follow_output if arguments.follow else logs.print_output)(context, job, id)
 
 
 def _resolve_execution(context: CommandContext, arguments: Namespace) -> tuple[str, str]:
@@ -240,6 +250,8 @@ def _resolve_execution(context: CommandContext, arguments: Namespace) -> tuple[s
 def tail_executions(context: CommandContext, arguments: Namespace) -> None:
     if not arguments.job:
         logs.follow_all(context)
+    elif fetch_step_names(context.client, arguments.job):
+        logs.print_chain_output(context, arguments.job, "", follow=True)
     elif execution := logs.fetch_newest_execution(context.client, arguments.job):
         logs.announce_execution(context, execution)
         logs.follow_output(context, arguments.job, execution["id"])
@@ -248,5 +260,12 @@ def tail_executions(context: CommandContext, arguments: Namespace) -> None:
 
 
 def kill_execution(context: CommandContext, arguments: Namespace) -> None:
-    execution = context.client.kill(*_resolve_execution(context, arguments))
-    context.output.print_result(execution, f"Killing {execution['id']}.")
+    try:
+        job, id = _resolve_execution(context, arguments)
+    except NotFound:
+        if not any(job["name"] == arguments.id for job in context.client.jobs({"q": arguments.id, "scripts": "false"})):
+            raise
+        kill_unfinished(context, arguments.id)
+    else:
+        execution = context.client.kill(job, id)
+        context.output.print_result(execution, f"Killing {execution['id']}.")

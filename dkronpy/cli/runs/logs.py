@@ -6,19 +6,20 @@ import time
 import zlib
 from argparse import ArgumentTypeError, Namespace
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
+from dkronpy.cli.runs.chain_parts import has_ended, list_own_steps
 from dkronpy.cli.runs.progress import ProgressPrinter
 from dkronpy.client import NotFound, Unavailable, Unreachable
 from dkronpy.client.transport import Waiting
-from dkronpy.console.chain_names import or_chain
+from dkronpy.console.chain_names import fetch_step_names
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
 from dkronpy.console.parser import CommandParser
 from dkronpy.core.model.runs.cut_output import format_gap
 
 if TYPE_CHECKING:
-    from dkronpy.client import Client, Execution, Job, RunResult
+    from dkronpy.client import Client, Execution, RunResult
 
 
 ACTIVE_STATES: Final = ("queued", "dispatched", "running")
@@ -241,10 +242,11 @@ class InterleavedPrinter:
 
 
 def add_commands_to(group: CommandParser) -> None:
-    logs = group.add_command(
-        "logs", or_chain(show_logs, _show_chain_logs), "print the output of a job's newest run, or of another one"
+    logs = group.add_command("logs", show_logs, "print the output of a job's newest run, or of another one")
+    logs.details = (
+        "Prints the output of all attempts, and of all steps of a chain. If the run has several nodes, each line "
+        "begins with its node."
     )
-    logs.details = "Prints the output of all attempts. If the run has several nodes, each line begins with its node."
     logs.examples = ["dkron job logs backup", "dkron job logs backup --follow"]
     logs.add_argument("name", metavar="JOB")
     logs.add_argument(
@@ -272,6 +274,9 @@ def _parse_run_id(text: str) -> str:
 def show_logs(context: CommandContext, arguments: Namespace) -> None:
     job = arguments.name
     run = arguments.group
+    if fetch_step_names(context.client, job):
+        print_chain_output(context, job, run or "", follow=arguments.follow)
+        return
     if run and "-" in run:
         (follow_output if arguments.follow else print_output)(context, job, run)
         return
@@ -283,17 +288,15 @@ def show_logs(context: CommandContext, arguments: Namespace) -> None:
         print_run(context, job, group)
 
 
-def _show_chain_logs(context: CommandContext, arguments: Namespace, _steps: Sequence[Job]) -> None:
-    """Print the output of all steps. The argument `name` is that of the first."""
-    job = arguments.name
-    run = arguments.group.partition("-")[0] if arguments.group else ""
-    group = int(run) if run else _fetch_newest_group(context, job, wait=arguments.follow)
+def print_chain_output(context: CommandContext, job: str, run: str, *, follow: bool) -> None:
+    """Print the output of all steps. `run` is the id of a run or of its execution, or empty for the newest."""
+    group = run.partition("-")[0] or _fetch_newest_group(context, job, wait=follow)
     printers = defaultdict[str, InterleavedPrinter](lambda: InterleavedPrinter(context))
     for chain in poll(lambda: context.client.chain(job, group)):
-        for step in chain["steps"]:
+        for step in (each for each in list_own_steps(chain, job) if each["chain"]):
             executions = filter_started(execution for run in step["runs"] for execution in run["executions"])
             printers[step["job_name"]].show(executions)
-        if chain["ended"] or not arguments.follow:
+        if has_ended(chain, job) or not follow:
             break
     for printer in printers.values():
         printer.show([])  # prints last lines that lack a line break

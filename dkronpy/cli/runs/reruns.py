@@ -1,12 +1,10 @@
 """Implements `dkron job rerun`, which runs a job again for the scheduled time of an earlier run."""
 
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.runs.chains import fetch_newest_run
 from dkronpy.cli.runs.triggers import add_start_options, await_run, request_once
-from dkronpy.console.chain_names import or_chain
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
 from dkronpy.console.files import refuse_unread_files
 from dkronpy.console.parser import CommandParser, add_flag, add_pairs, add_repeatable
@@ -14,16 +12,15 @@ from dkronpy.console.terminal import format_time
 from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
-    from dkronpy.client import Job, Rerun
+    from dkronpy.client import Rerun
 
 
 def add_commands_to(group: CommandParser) -> None:
-    command = group.add_command(
-        "rerun", or_chain(rerun_job, _rerun_chain), "repeat an earlier run with the same scheduled time"
-    )
+    command = group.add_command("rerun", rerun_job, "repeat an earlier run with the same scheduled time")
     command.details = (
         "The job runs as it is defined now, with the scheduled time, parameters and environment of that run, on the "
-        "nodes where it failed. Dependent jobs then run with the same scheduled time."
+        "nodes where it failed. Dependent jobs then run with the same scheduled time. A chain keeps the steps that "
+        "have succeeded and follow nothing that is repeated."
     )
     command.examples = ["dkron job rerun backup --follow", "dkron job rerun backup 1795246200000000000 --all-nodes"]
     command.add_argument("name", metavar="JOB")
@@ -40,26 +37,8 @@ def add_commands_to(group: CommandParser) -> None:
     add_flag(nodes, "--all-nodes", "run on all nodes that the job's tags pick")
     add_repeatable(nodes, "--node", "NODE", "run on this node")
     add_pairs(command, "--param", "override a parameter of the job", "NAME=VALUE")
-    add_flag(command, "--dry-run", "only say for which time and on which nodes it would run")
+    add_flag(command, "--dry-run", "only say what would run, for which time and on which nodes")
     add_start_options(command)
-
-
-def _rerun_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> int:
-    """Go on from the step that has the run, or else from the first one that has failed or was skipped."""
-    names = [job["name"] for job in steps]
-    if arguments.id:
-        run_id = arguments.id.partition("-")[0]
-        query = {"group": run_id, "skipped": "true", "output_size_limit": "0"}
-        owners = (name for name in names if run_id.isdecimal() and any(context.client.executions(name, query, limit=1)))
-        arguments.name = next(owners, names[0])
-    elif failing := [job["name"] for job in steps if job["status"] in ("failed", "partially_failed")]:
-        arguments.name = failing[0]
-    elif chain := fetch_newest_run(context, names[0]):
-        for step in reversed(chain["steps"]):
-            if step["state"] == "skipped" and step["runs"]:
-                arguments.name, arguments.id = step["job_name"], step["runs"][0]["run_id"]
-    arguments.chain = arguments.chain or arguments.follow or arguments.wait
-    return rerun_job(context, arguments)
 
 
 def rerun_job(context: CommandContext, arguments: Namespace) -> int:
@@ -84,14 +63,30 @@ def rerun_job(context: CommandContext, arguments: Namespace) -> int:
     for warning in rerun["warnings"]:
         context.warn(warning)
     run = rerun["run"]
-    where = join_names(rerun["nodes"]) or "the nodes that its tags pick"
-    plan = f"again for {format_time(rerun['scheduled_time'])} on {where}"
+    plan = f"again for {format_time(rerun['scheduled_time'])}"
+    if not rerun.get("repeated_steps"):
+        plan += f" on {join_names(rerun['nodes']) or 'the nodes that its tags pick'}"
+    steps = "".join(f"\n  {line}" for line in _describe_steps(rerun))
     state = "was already requested to run" if context.client.replayed else "will run"
     if run is None:
-        context.output.print_result(rerun, f"Job {arguments.name} would run {plan}.")
+        context.output.print_result(rerun, f"Job {arguments.name} would run {plan}.{steps}")
     elif arguments.follow or arguments.wait:
         context.warn(f"{arguments.name} {state} {plan}")
-        return await_run(context, arguments, run["group"])
+        for line in _describe_steps(rerun):
+            context.note(f"  {line}")
+        return await_run(context, arguments, run["group"], rerun.get("repeated_steps", ()))
     else:
-        context.output.print_result(rerun, f"Job {arguments.name} {state} {plan}, as run {run['run_id']}.")
+        context.output.print_result(rerun, f"Job {arguments.name} {state} {plan}, as run {run['run_id']}.{steps}")
     return ExitCode.OK
+
+
+def _describe_steps(rerun: Rerun) -> Iterator[str]:
+    """Say what the rerun of a chain does with each step."""
+    if not (repeated := rerun.get("repeated_steps")):
+        return
+    yield f"Keeps: {', '.join(rerun['kept_steps']) or 'nothing'}"
+    yield f"Repeats: {', '.join(repeated)}"
+    if rerun["nodes"]:
+        yield f"Begins only on: {join_names(rerun['nodes'])}"
+    if rerun["handlers_run"]:
+        yield f"Handlers that had run: {', '.join(rerun['handlers_run'])}"

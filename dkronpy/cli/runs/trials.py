@@ -35,6 +35,8 @@ def try_job(context: CommandContext, arguments: Namespace) -> int:
     jobs = [each for each in read_files(context, [arguments.file]) if each.written]
     job = _choose(jobs, arguments)
     sent = [job]
+    if chain := job.value.get("chain"):  # A step is checked with its chain, which may not be stored yet.
+        sent += [each for each in jobs if each != job and chain in (each.value.get("name"), each.value.get("chain"))]
     for child in sent:  # Its parents decide where it runs, and the stored ones may be out of date.
         sent += [each for each in jobs if each not in sent and has_parent(child.value, str(each.value.get("name")))]
     fields, *parents = ({key: each.value[key] for key in each.value if key not in _FILE_FIELDS} for each in sent)
@@ -57,6 +59,10 @@ def try_job(context: CommandContext, arguments: Namespace) -> int:
 
 def _choose(jobs: Sequence[FileObject], arguments: Namespace) -> FileObject:
     """Return the job that the user means. A step may be named without its chain. Raises UsageError."""
+    chains = {job.value.get("name"): job.value["steps"] for job in jobs if job.value.get("steps")}
+    jobs = [job for job in jobs if not job.value.get("steps")]
+    if arguments.name in chains:
+        raise UsageError(f"a trial runs one step of {arguments.name}: name one of {join_names(chains[arguments.name])}")
     by_name = {str(job.value.get("name")): job for job in jobs}
     steps = [job for job in jobs if job.written and job.value.get("name") == f"{job.written.chain}-{arguments.name}"]
     if arguments.name in by_name:

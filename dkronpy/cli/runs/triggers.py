@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from dkronpy.cli.runs.chains import await_chain
 from dkronpy.cli.runs.executions import build_execution_listing, describe_cause
-from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run
+from dkronpy.cli.runs.logs import ACTIVE_STATES, follow_run, poll
 from dkronpy.cli.runs.progress import list_last_attempts, warn_of_drained_nodes
 from dkronpy.client import NotFound, Unavailable, Unreachable
-from dkronpy.console.chain_names import or_chain
+from dkronpy.console.chain_names import fetch_step_names
 from dkronpy.console.context import CommandContext, ExitCode, UsageError
 from dkronpy.console.files import refuse_unread_files
 from dkronpy.console.output import Column, Listing, format_node_filter, format_pairs
@@ -22,7 +22,7 @@ from dkronpy.console.terminal import format_relative, format_time
 from dkronpy.util.plain_text import join_names, sort_naturally
 
 if TYPE_CHECKING:
-    from dkronpy.client import Execution, Job, RunResult
+    from dkronpy.client import Execution, RunResult
 
 
 # ---- `--follow` of `dkron job run` and `dkron job trigger`: print a new run's output, and say how it ended.
@@ -84,7 +84,7 @@ def _print_interrupt_advice(context: CommandContext, job: str, group: int, run: 
 
 
 def add_commands_to(group: CommandParser) -> None:
-    run = group.add_command("run", or_chain(run_job, _run_chain), "run a job now")
+    run = group.add_command("run", run_job, "run a job now")
     run.details = "The server stores the request, so it survives a change of leader."
     run.examples = [
         "dkron job run backup --follow",
@@ -92,9 +92,7 @@ def add_commands_to(group: CommandParser) -> None:
         "dkron job run report --env DAY=2026-11-20 --env DRY=1",
     ]
     _add_run_arguments(run)
-    trigger = group.add_command(
-        "trigger", or_chain(run_job, _run_chain), "run a job now or at a later time, with a description"
-    )
+    trigger = group.add_command("trigger", run_job, "run a job now or at a later time, with a description")
     trigger.details = (
         "A run at a later time is treated like a scheduled run: a pause, a calendar or a disabled job prevents it, "
         "and catch-up decides how late it can start. A run without --at starts regardless."
@@ -174,6 +172,9 @@ def add_commands(commands: CommandParser) -> None:
 
 def run_job(context: CommandContext, arguments: Namespace) -> int:
     refuse_unread_files(env=arguments.env, param=arguments.param)
+    if arguments.env and len(steps := fetch_step_names(context.client, arguments.name)) > 1:
+        fix = f"declare it in parameters and use --param, or run {steps[0]} if only that step needs it"
+        raise UsageError(f"--env would only reach the first step of {arguments.name}: {fix}")
     trigger_fields = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
     trigger_fields |= {"nodes": arguments.node, "tags": read_tags(arguments.tag)}
 
@@ -200,14 +201,6 @@ def read_tags(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
     return tags
 
 
-def _run_chain(context: CommandContext, arguments: Namespace, steps: Sequence[Job]) -> int:
-    if arguments.env and len(steps) > 1:
-        fix = f"declare it in parameters and use --param, or run {arguments.name} if only that step needs it"
-        raise UsageError(f"--env would only reach the first step of {steps[0]['chain']}: {fix}")
-    arguments.chain = arguments.chain or arguments.follow or arguments.wait
-    return run_job(context, arguments)
-
-
 def request_once[T](arguments: Namespace, send: Callable[[str], T]) -> T:
     """Request a run by calling `send` with an idempotency key."""
     if arguments.chain and not (arguments.follow or arguments.wait):
@@ -221,10 +214,13 @@ def request_once[T](arguments: Namespace, send: Callable[[str], T]) -> T:
         raise
 
 
-def await_run(context: CommandContext, arguments: Namespace, group: int) -> int:
-    """Carry out `--follow` or `--wait`, and return the exit code."""
-    if arguments.chain:
-        return await_chain(context, arguments.name, group, follow=arguments.follow)
+def await_run(context: CommandContext, arguments: Namespace, group: int, repeated: Sequence[str] = ()) -> int:
+    """Carry out `--follow` or `--wait`, and return the exit code. `repeated` are the steps that a rerun repeats."""
+    name = arguments.name
+    if arguments.chain or next(poll(lambda: fetch_step_names(context.client, name))):
+        return await_chain(
+            context, name, group, follow=arguments.follow, with_others=arguments.chain, repeated=repeated
+        )
     if arguments.follow:
         code = follow_to_end(context, arguments.name, group)
         _print_next_steps(context, arguments.name, group, failed=code != ExitCode.OK)

@@ -2,26 +2,20 @@
 
 import json
 from argparse import Namespace
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
-from dkronpy.console.chain_names import fetch_steps, or_chain
-from dkronpy.console.context import CommandContext
+from dkronpy.console.context import CommandContext, CommandError, ExitCode, UsageError
 from dkronpy.console.output import Column, Detail, Listing, format_node_filter, format_pairs
 from dkronpy.console.parser import CommandParser
 from dkronpy.console.terminal import format_relative, format_time
 
 if TYPE_CHECKING:
-    from dkronpy.client import Approval, Job
+    from dkronpy.client import Approval
 
 
 def add_commands_to(group: CommandParser) -> None:
-    listing = group.add_command(
-        "approvals",
-        or_chain(show_approvals, partial(_with_waiting_step, show_approvals)),
-        "list the runs that wait for approval, or show one",
-    )
+    listing = group.add_command("approvals", show_approvals, "list the runs that wait for approval, or show one")
     listing.examples = ["dkron job approvals", "dkron job approvals payout 1795246200000000000"]
     listing.add_argument("name", metavar="JOB", nargs="?", default="")
     listing.add_argument("id", metavar="RUN", nargs="?", help="show this run's parameters and its parents' data")
@@ -29,29 +23,21 @@ def add_commands_to(group: CommandParser) -> None:
         ("approve", approve_run, "let a run start that waits for approval"),
         ("reject", reject_run, "skip a run that waits for approval"),
     ):
-        command = group.add_command(name, or_chain(run, partial(_with_waiting_step, run)), summary)
-        command.examples = [f"dkron job {name} payout 1795246200000000000 --comment 'compared with the ledger'"]
+        command = group.add_command(name, run, summary)
+        command.examples = [
+            f"dkron job {name} payout",
+            f"dkron job {name} payout 1795246200000000000 --comment 'compared with the ledger'",
+        ]
         command.add_argument("name", metavar="JOB")
-        command.add_argument("id", metavar="RUN", help="the id that `dkron job approvals` shows")
+        command.add_argument(
+            "id", metavar="RUN", nargs="?", help="the id that `dkron job approvals` shows; needed if several runs wait"
+        )
         command.add_argument("--comment", metavar="TEXT", default="", help="why, for the run and the audit log")
-
-
-def _with_waiting_step(
-    command: Callable[[CommandContext, Namespace], None],
-    context: CommandContext,
-    arguments: Namespace,
-    steps: Sequence[Job],
-) -> None:
-    """Carry out a command for that step of a chain which has the run."""
-    names = {job["name"] for job in steps}
-    waiting = (run["job_name"] for run in context.client.approvals() if run["run_id"] == arguments.id)
-    arguments.name = next((name for name in waiting if name in names), arguments.name)
-    command(context, arguments)
 
 
 def show_approvals(context: CommandContext, arguments: Namespace) -> None:
     if arguments.id is not None:
-        approval = context.client.approval(arguments.name, arguments.id)
+        approval = context.client.approval(*_choose_run(context, arguments))
         context.output.print_details(approval, *_describe(approval))
         return
     listing = Listing(
@@ -64,8 +50,6 @@ def show_approvals(context: CommandContext, arguments: Namespace) -> None:
         keys="job_name run_id scheduled_time role expires_at env",
     )
     rows = context.client.approvals(arguments.name)
-    if not rows and (steps := {job["name"] for job in fetch_steps(context.client, arguments.name)}):
-        rows = [row for row in context.client.approvals() if row["job_name"] in steps]
     context.output.print_rows(rows, listing, "No run waits for approval.")
 
 
@@ -95,10 +79,31 @@ def _describe_data(returned: Mapping[str, object] | None) -> list[str]:
 
 
 def approve_run(context: CommandContext, arguments: Namespace) -> None:
-    approval = context.client.approve(arguments.name, arguments.id, comment=arguments.comment)
-    context.output.print_result(approval, f"Approved run {arguments.id} of job {arguments.name}.")
+    approval = context.client.approve(*_choose_run(context, arguments), comment=arguments.comment)
+    context.output.print_result(approval, f"Approved {_name_run(approval)}.")
 
 
 def reject_run(context: CommandContext, arguments: Namespace) -> None:
-    approval = context.client.reject(arguments.name, arguments.id, comment=arguments.comment)
-    context.output.print_result(approval, f"Rejected run {arguments.id} of job {arguments.name}.")
+    approval = context.client.reject(*_choose_run(context, arguments), comment=arguments.comment)
+    context.output.print_result(approval, f"Rejected {_name_run(approval)}.")
+
+
+def _name_run(approval: Approval) -> str:
+    parameters = f" ({format_pairs(approval['env'])})" if approval["env"] else ""
+    return f"run {approval['run_id']} of job {approval['job_name']}{parameters}"
+
+
+def _choose_run(context: CommandContext, arguments: Namespace) -> tuple[str, str]:
+    """Return the job and the id of the run to answer. A chain's name stands for its step that waits."""
+    name, id = arguments.name, arguments.id
+    if not name or id == "":  # An unset variable in a script must not answer whatever waits.
+        raise UsageError(f"{'RUN' if name else 'JOB'} is empty: dkron job approvals lists the runs that wait")
+    waiting = [each for each in context.client.approvals(name) if id in (None, each["run_id"])]
+    if len(waiting) == 1:
+        return waiting[0]["job_name"], waiting[0]["run_id"]
+    if id is not None:
+        return name, id
+    if not waiting:
+        raise CommandError(f"no run of {context.client.job(name)['name']} waits for approval", ExitCode.NOT_FOUND)
+    choices = [f"{each['job_name']} {each['run_id']}, for {format_time(each['scheduled_time'])}" for each in waiting]
+    raise UsageError(f"{len(waiting)} runs of {name} wait for approval: name the job and the run", choices)

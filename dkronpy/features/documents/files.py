@@ -277,29 +277,6 @@ def note_manual_jobs(context: CommandContext, jobs: Sequence[FileObject]) -> Non
         context.warn(f"{join_names(names)}: manual (no schedule and no parent): start with dkron job run {names[0]}")
 
 
-def find_former_steps(context: CommandContext, jobs: Sequence[FileObject]) -> list[str]:
-    """Return the enabled jobs that are in no file, but are named like the steps of one of these chains and tied
-    to one. The server only removes those that it knows as steps, which the jobs of earlier releases are not. Jobs that
-    the files name as parents are meant to run."""
-    from dkronpy.client.short_form import has_parent
-
-    chains = {job.value["name"]: job.written.chain for job in jobs if job.written and job.written.chain}
-    if not chains:
-        return []
-    known = {str(job.value.get(field)) for job in jobs for field in ("name", "renamed_from")}
-    graph = {job["name"]: job for job in context.client.graph() if not job["disabled"]}
-    former: list[str] = []
-    queue = [*chains.items()]
-    for name, chain in queue:
-        tied = [*graph[name]["children"], *(each["job"] for each in graph[name]["parents"])] if name in graph else []
-        for other in tied:
-            if other.startswith(f"{chain}-") and other in graph and other not in known:
-                known.add(other)
-                former.append(other)
-                queue.append((other, chain))
-    return [name for name in former if not any(has_parent(job.value, name) for job in jobs)]
-
-
 def locate_warnings(plans: Sequence[PlannedChange]) -> list[str]:
     return [f"{plan.location}: {each['field']}: {each['message']}" for plan in plans for each in plan.warnings]
 

@@ -81,10 +81,13 @@ def test_every_step_gets_the_context_and_a_record(server, apply, tmp_path):
 
 
 def test_export_gives_the_steps_back(server, apply):
-    apply(NIGHT.replace("night", "again"))
+    own = "undoes: export, on: failure, metadata: {a: null, c: 3}, owner: null, retries: 0,"
+    shared = "metadata: {a: 1, b: 2}\nowner: ops\nexpected: 1h\nretries: 1\nconcurrency: forbid\nsteps:"
+    apply(NIGHT.replace("night", "again").replace("on: failure,", own).replace("steps:", shared))
     exported = dkron(server, "job", "export", "again")
     steps = yaml.safe_load(exported)["steps"]
-    assert sorted(step["name"] for step in steps) == ["check", "clean", "export", "load", "undo"]
+    assert [step["name"] for step in steps] == ["export", "check", "undo", "load", "clean"]
+    assert steps[2]["undoes"] == ["export"]
     assert {row["action"] for row in json.loads(apply(exported, "--format", "json"))} == {"unchanged"}
 
 
@@ -130,7 +133,7 @@ def test_commands_take_the_name_of_a_chain(server, apply):
     run_chain(server, "short")
     assert [line.split()[-1] for line in dkron(server, "job", "logs", "short").splitlines()] == ["one", "two"]
     dkron(server, "job", "disable", "short")
-    assert [job["disabled"] for job in server.get("/v1/jobs?chain=short")] == [True, False]
+    assert server.get("/v1/jobs/short")["disabled"]
     dkron(server, "job", "delete", "short")
     assert not server.get("/v1/jobs?chain=short")
     until(lambda: not server.get("/v1/busy"), 60, "nothing runs")
@@ -151,13 +154,13 @@ def test_a_backfill_knows_that_a_later_step_has_failed(server, apply, tmp_path):
 
     def backfill(**options):
         times = {"from": "2020-01-01T00:00:00", "to": "2020-01-01T12:00:00", "policy": "failed"}
-        return server.call("POST", "/v1/jobs/past-a/backfill", times | options).json["left_out"]
+        return server.call("POST", "/v1/jobs/past/backfill", times | options).json["left_out"]
 
     backfill()
-    until(lambda: any(each["state"] == "failed" for each in server.executions("past-b")), 60, "the step has failed")
+    until(lambda: any(each["state"] == "failed" for each in server.executions("past")), 60, "the chain has failed")
     assert backfill(dry_run=True) == {}
     (tmp_path / "ok").touch()
-    assert run_chain(server, "past", server.executions("past-b")[0]["run_id"], command="rerun")["b"] == "success"
+    assert run_chain(server, "past", server.executions("past")[0]["run_id"], command="rerun")["b"] == "success"
     assert backfill(dry_run=True) == {"succeeded": 1}
 
 
@@ -170,3 +173,105 @@ def test_a_handler_with_same_node_takes_no_tags_from_a_step_that_may_not_run(ser
       - {name: clean, command: date, on: always, same_node: true}
     """)
     assert run_chain(server, "cleaned", code=5) == {"export": "failed", "load": "blocked", "clean": "success"}
+
+
+def read(server, *arguments):
+    return json.loads(dkron(server, *arguments, "--format", "json"))
+
+
+def await_approval(server, name):
+    [waiting] = until(lambda: server.get(f"/v1/approvals?job={name}"), 60, "a step waits for approval")
+    return waiting
+
+
+def await_outcome(server, name, state):
+    until(lambda: server.executions(name)[0]["state"] == state, 60, f"the chain's state is {state}")
+
+
+PAYOUT = """
+name: NAME
+cwd: HERE
+steps:
+  - {name: count, command: 'echo "sum=$(cat sum)" > "$RETURN_DATA_FILE"'}
+  - {name: send, approval: admin, command: 'echo "sent $PARENT_DATA_SUM" >> ledger'}
+  - {name: close, on: always, command: 'echo closed >> ledger'}
+"""
+
+
+def begin_payout(server, apply, folder, name):
+    apply(PAYOUT.replace("NAME", name))
+    (folder / "sum").write_text("9999")
+    dkron(server, "job", "run", name)
+    return await_approval(server, name)
+
+
+def test_a_rerun_withdraws_the_approval_that_a_later_step_waits_for(server, apply, tmp_path):
+    old = begin_payout(server, apply, tmp_path, "payout")
+    (tmp_path / "sum").write_text("100")
+    printed = dkron(server, "job", "rerun", "payout-count", server.executions("payout-count")[0]["run_id"])
+    assert "Repeats: payout-count, payout-send, payout-close" in printed
+    until(lambda: await_approval(server, "payout")["run_id"] != old["run_id"], 60, "the new try waits")
+    dkron(server, "job", "approve", "payout-send", old["run_id"], code=1)
+    dkron(server, "job", "approve", "payout")
+    await_outcome(server, "payout", "success")
+    assert (tmp_path / "ledger").read_text().splitlines() == ["sent 100", "closed"]
+    dkron(server, "job", "approve", "payout", code=3)
+
+
+def test_the_advice_for_a_chain_that_owes_a_clean_up_works(server, apply, tmp_path):
+    begin_payout(server, apply, tmp_path, "owing")
+    assert "dkron execution kill owing" in dkron(server, "job", "delete", "owing", code=1)
+    dkron(server, "execution", "kill", "owing")
+    await_outcome(server, "owing", "killed")
+    assert (tmp_path / "ledger").read_text() == "closed\n"
+    dkron(server, "job", "run", "owing")
+    await_approval(server, "owing")
+    dkron(server, "job", "delete", "owing", "--force")
+    assert not server.get("/v1/jobs?chain=owing")
+
+
+def test_apply_names_the_runs_that_keep_their_version_and_can_end_them(server, apply, tmp_path):
+    begin_payout(server, apply, tmp_path, "older")
+    changed = PAYOUT.replace("NAME", "older").replace("name: close", "name: finish")
+    assert server.executions("older")[0]["run_id"] in apply(changed)
+    assert "Retired steps" in dkron(server, "job", "show", "older", "--format", "pretty")
+    assert "older-close" not in dkron(server, "job", "export", "older")
+    apply(changed.replace("echo closed", "echo finished"), "--end-runs")
+    await_outcome(server, "older", "killed")
+    assert (tmp_path / "ledger").read_text() == "closed\n"
+
+
+def test_a_chain_is_one_row_that_is_disabled_and_enabled_as_a_whole(server, apply):
+    def list_rows(*options):
+        rows = (line.split("\t") for line in dkron(server, "job", "list", "-q", "whole", *options).splitlines())
+        return [row[0] for row in rows if row[0].startswith("whole")]
+
+    apply("{name: whole, schedule: '@daily', steps: [{name: a, command: date}, {name: b, command: date}]}")
+    assert list_rows() == ["whole"]
+    assert list_rows("--steps") == ["whole", "whole-a", "whole-b"]
+    dkron(server, "job", "disable", "whole")
+    assert (list_rows("--disabled", "true"), list_rows("--disabled", "false")) == (["whole"], [])
+    dkron(server, "job", "enable", "whole")
+    assert not any(job["disabled"] for job in read(server, "job", "list", "-q", "whole"))
+    assert run_chain(server, "whole") == {"a": "success", "b": "success"}
+
+
+def test_a_dry_run_does_not_hide_the_failed_night(server, apply, tmp_path):
+    apply(NIGHT.replace("night", "dry"))
+    (tmp_path / "broken").touch()
+    run_chain(server, "dry", code=5)
+    assert dkron(server, "check", "dry", code=2).startswith("CRITICAL - dry: failed")
+    (tmp_path / "broken").unlink()
+    run_chain(server, "dry", "--param", "DRY_RUN=true")
+    rehearsal, night = dkron(server, "execution", "list", "--job", "dry").splitlines()[1:]
+    assert ("DRY_RUN=true" in rehearsal, "dry-check did not succeed" in night) == (True, True)
+    printed = dkron(server, "job", "rerun", "dry", "--follow")
+    assert "Keeps: dry-export\n" in printed
+    assert "Handlers that had run: dry-undo, dry-clean\n" in printed
+    assert (tmp_path / "log").read_text().splitlines()[-2:] == ["false 2 2 1 2", "clean false"]
+
+
+def test_the_jobs_after_a_chain_only_count_on_request(server, apply):
+    apply("[{name: first, steps: [{name: a, command: date}]}, {name: second, depends_on: first, command: 'false'}]")
+    assert run_chain(server, "first") == {"a": "success"}
+    assert run_chain(server, "first", "--chain", code=5) == {"a": "success", "second": "failed"}

@@ -49,7 +49,7 @@ def check_files(context: CommandContext, names: Sequence[str], *, strict: bool) 
     for warning in warnings:
         context.warn(f"warning: {warning}")
     note_manual_jobs(context, jobs)
-    count = len(jobs) + len(plans)
+    count = sum(not job.value.get("chain") for job in jobs) + len(plans)
     context.output.print_result({"checked": count, "warnings": warnings}, f"No errors in {pluralize(count, 'object')}.")
     context.note(_UNCHECKED_NOTE)
     return ExitCode.OK

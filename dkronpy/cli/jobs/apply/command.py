@@ -18,7 +18,6 @@ from dkronpy.core.values.environment import as_env
 from dkronpy.features.documents.files import (
     JOB_INDEX_PATTERN,
     FileObject,
-    find_former_steps,
     locate_problems,
     locate_warnings,
     note_manual_jobs,
@@ -37,8 +36,9 @@ document is a job, unless its `kind` is group, calendar, channel, role or
 settings. The path in `script_file` is relative to the job's file.
 
 A job needs a `name`, and a `command`, `script` or `url`. Without a `schedule`
-or a parent, it is manual. A list of `steps` becomes a chain of jobs, and
-replaces the stored chain. `defaults` apply to the list of `jobs` beside them.
+or a parent, it is manual. A list of `steps` becomes a chain, whose open runs
+end with the steps that they began with. `defaults` apply to the list of `jobs`
+beside them.
 
 Fields that a file leaves out get their defaults, but a job keeps `shadow` and
 `approval`. Without --prune, jobs that no file names stay as they are. If anything
@@ -53,6 +53,7 @@ _OPTIONS_BY_FIELD: Final = {
     "prune": "--prune",
     "delete": "--delete",
     "force": "--force",
+    "end_runs": "--end-runs",
 }
 """The options that the server carries out."""
 _MIN_JOBS_FOR_PROGRESS: Final = 1000
@@ -87,6 +88,7 @@ def _add_apply(commands: CommandParser, name: str, summary: str) -> None:
     add_flag(command, "--prune", "disable the jobs of the set that no file names any more")
     add_flag(command, "--delete", "with --prune: delete them instead")
     add_flag(command, "--force", "allow pruning most of the set, or the parent of a remaining job")
+    add_flag(command, "--end-runs", "kill the open runs of chains that change; their steps with `on` still run")
 
 
 def _check_options(arguments: Namespace) -> None:
@@ -119,19 +121,14 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
     jobs, plans = split_documents(context, read_files(context, files, strict=arguments.strict), problems)
     if arguments.strict:
         problems += locate_warnings(plans)
-    options["chains"] = sorted({job.written.chain for job in jobs if job.written and job.written.chain})
-    former_steps = find_former_steps(context, jobs)
     rows: list[Any] = []
     # Other objects are written before the jobs, so the jobs need a dry run first. Jobs alone need none, because the
     # server writes no job if one is invalid.
-    may_refuse = problems or (arguments.strict and former_steps)
-    if arguments.dry_run or may_refuse or any(plan.old != plan.new for plan in plans):
+    if arguments.dry_run or problems or any(plan.old != plan.new for plan in plans):
         rows = _send_jobs(context, jobs, options, problems, dry_run=True, plans=plans)
-    if arguments.strict and (leftovers := _describe_leftovers(former_steps, rows)):
-        raise UsageError("nothing was written: the files have warnings", leftovers)
     if arguments.dry_run:
         _print_dry_run(context, jobs, plans, rows)
-        _note_surprises(context, jobs, _describe_leftovers(former_steps, rows))
+        note_manual_jobs(context, jobs)
         return ExitCode.OK
     results: list[Any] = []
     try:
@@ -145,27 +142,11 @@ def apply_files(context: CommandContext, arguments: Namespace) -> ExitCode:
         if results:
             print_changes(context, [row for row in results if row["action"] != "failed"], detailed=False)
             note_disabled_by_changes(context, results)
-    _note_surprises(context, jobs, _describe_leftovers(former_steps, results))
+    note_manual_jobs(context, jobs)
     if failed := [row for row in results if row["action"] == "failed"]:
         hint = f"{len(failed)} jobs were not written: apply again"
         raise CommandError(failed[0]["problem"], ExitCode.UNREACHABLE, (hint,))
     return ExitCode.FAILED if any("problem" in row for row in results) else ExitCode.OK
-
-
-def _describe_leftovers(former_steps: Sequence[str], rows: Sequence[Any]) -> list[str]:
-    removed = {row["name"] for row in rows if row["action"] in ("pruned", "deleted")}
-    return [
-        f"{name} is not among the steps, but still runs: disable or delete it, or apply its file, too"
-        for name in former_steps
-        if name not in removed
-    ]
-
-
-def _note_surprises(context: CommandContext, jobs: Sequence[FileObject], leftovers: Sequence[str]) -> None:
-    """Name the jobs that won't run although they are in the files, and the steps that will although they aren't."""
-    note_manual_jobs(context, jobs)
-    for leftover in leftovers:
-        context.warn(f"warning: {leftover}")
 
 
 def _print_dry_run(

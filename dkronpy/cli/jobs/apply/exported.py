@@ -3,7 +3,6 @@
 import json
 import time
 from argparse import Namespace
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, cast
@@ -13,7 +12,7 @@ from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.cli.jobs.apply.check import load_plugins, needs_plugins
 from dkronpy.cli.jobs.apply.steps import collapse_steps
 from dkronpy.client import Client, Refused
-from dkronpy.console.chain_names import fetch_job_or_steps, order_steps
+from dkronpy.console.chain_names import fetch_steps
 from dkronpy.console.context import CommandContext
 from dkronpy.core.model.auth.roles import BUILT_IN_ROLES
 from dkronpy.core.model.job import Job
@@ -38,11 +37,7 @@ if TYPE_CHECKING:
 def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[dict[str, Json], bool]:
     """Return the documents by the stems of their files' names, and whether none was left out for a password."""
     client = context.client
-    named = [(name, job) for name in arguments.names for job in fetch_job_or_steps(client, name)]
-    chosen = [job for _, job in named] or [job for job in client.jobs() if not job.get("pruned")]
-    whole_chains = {job.get("chain", "") for job in chosen if not named} | {
-        name for name, job in named if name != job["name"]
-    }
+    chosen = _choose_jobs(client, arguments.names)
     if arguments.with_related or any(map(needs_plugins, chosen)):
         load_plugins()
     jobs = {("job", job["name"]): job for job in chosen}
@@ -77,29 +72,37 @@ def collect_documents(context: CommandContext, arguments: Namespace) -> tuple[di
         needs = sorted({*needed} - seen)
         seen.update(needs)
         queue += needs
-    documents = _with_steps(documents, [job for job in chosen if job.get("chain") in whole_chains - {""}])
+    documents = _with_steps(documents)
     if missing:
         fix = "create them there first" if arguments.with_related else "--with-related adds those without secrets"
         context.warn(f"another cluster also needs {', '.join(sorted(missing))}: {fix}")
     return documents, is_complete
 
 
-def export_jobs(context: CommandContext, jobs: Sequence[ShownJob], *, mask: bool) -> dict[str, Json]:
-    """Return the documents for all steps of some chains."""
-    return _with_steps({job["name"]: _export_job(context, job, _read_definition(job), mask=mask) for job in jobs}, jobs)
+def _choose_jobs(client: Client, names: Sequence[str]) -> list[ShownJob]:
+    """Return the named jobs with their steps, or else all jobs that files still have."""
+    if names:
+        named = [*map(client.job, names)]
+        steps = (step for job in named if job.get("steps") for step in fetch_steps(client, job["name"]))
+        return [*named, *(step for step in steps if not step.get("retired"))]
+    jobs = client.jobs()
+    gone = {job["name"] for job in jobs if job.get("pruned") or job.get("retired")}
+    return [job for job in jobs if gone.isdisjoint((job["name"], job.get("chain")))]
 
 
-def _with_steps(documents: dict[str, Json], steps: Sequence[ShownJob]) -> dict[str, Json]:
-    """Put one document with `steps` in the place of those of each chain, unless a step is missing or was renamed."""
-    chains = defaultdict[str, list["ShownJob"]](list)
-    for job in steps:
-        chains[job["chain"]].append(job)
-    for chain, jobs in chains.items():
-        names = [job["name"] for job in order_steps(jobs)]
-        is_whole = all(name in documents and name.startswith(f"{chain}-") for name in names)
-        if is_whole and sum(job["first_step"] for job in jobs) == 1:
-            stem = f"chain.{chain}" if chain in documents else chain
-            documents[stem] = collapse_steps(chain, [documents.pop(name) for name in names])
+def export_chain(context: CommandContext, name: str) -> list[Json]:
+    """Return a chain with its steps, as one document if that can express them."""
+    jobs = _choose_jobs(context.client, [name])
+    documents = {job["name"]: _export_job(context, job, _read_definition(job), mask=False) for job in jobs}
+    return [*_with_steps(documents).values()]
+
+
+def _with_steps(documents: dict[str, Json]) -> dict[str, Json]:
+    """Move the steps of each chain into its document, unless one is missing or is not named after the chain."""
+    for chain, head in [*documents.items()]:
+        names: Sequence[str] = head.get("steps", ())
+        if names and all(name in documents and name.startswith(f"{chain}-") for name in names):
+            documents[chain] = collapse_steps(head, [documents.pop(name) for name in names])
     return documents
 
 
@@ -123,7 +126,7 @@ def _read_definition(shown: Mapping[str, Any]) -> Job:
 
 def _find_needs(job: Job) -> Iterator[tuple[str, str]]:
     yield from (reference for reference in find_references(job) if reference.name not in ("", "(hidden)"))
-    yield from (("job", name) for name in job.parents)
+    yield from (("job", name) for name in (*job.parents, *job.steps, job.chain) if name)
     yield from (("group", name) for name in job.concurrency_groups)
     if job.approval and job.approval.role not in BUILT_IN_ROLES:
         yield "role", job.approval.role
@@ -131,6 +134,8 @@ def _find_needs(job: Job) -> Iterator[tuple[str, str]]:
 
 def _export_job(context: CommandContext, shown: Any, job: Job, *, mask: bool) -> Json:
     """Return a job's document, and warn of what only the cluster that has the job takes back."""
+    if unfinished := ", ".join(shown.get("unfinished_steps", ())):
+        context.warn(f"warning: an apply of {job.name} was stopped, so only these steps have its changes: {unfinished}")
     passwords = {field for field, _ in find_plaintext_secrets(job) if mask}
 
     def hide(path: str, options: Mapping[str, Any]) -> Json:
