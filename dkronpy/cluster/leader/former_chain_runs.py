@@ -14,6 +14,7 @@ from dkronpy.core.model.runs.execution import (
     ChainContext,
     ChainStart,
     Execution,
+    ExecutionKey,
     ExecutionState,
     ParentRun,
     ParentStatus,
@@ -137,7 +138,7 @@ async def _read_ended(history: History, head: Job, name: str, open_run: _OpenRun
 def _build_run(
     mirror: Mirror, head: Job, run_id: int, open_run: _OpenRun, ended: Mapping[str, Run], now: TimeNs
 ) -> Execution:
-    root = next((name for name in head.steps if name in open_run.ancestry), head.steps[0])
+    root = next((name for name in head.steps if name in open_run.ancestry or name in ended), head.steps[0])
     due = (position for position, step in enumerate(head.version) if step.job in open_run.due)
     coming = {head.version[position].job for position in find_later_steps(head.version, due)}
     kept = {name: run for name, run in open_run.parents.items() if name not in open_run.runs}
@@ -149,6 +150,8 @@ def _build_run(
             )
     began = open_run.runs.get(root) or ended.get(root)
     first = began.first if began else Execution(root, run_id, fire=open_run.chain.time, decided=min(run_id, now))
+    if (own := mirror.executions.get(head.name, {}).get(ExecutionKey(head.name, run_id, 1, ""))) is not None:
+        first = own.value  # It began before a leader of 0.6.0 came back.
     start = ChainStart("" if root == head.steps[0] else root, kept=fit_into_record([*kept.values()]))
     chain = replace(first.chain, shared=None, side_runs=(), start=start)
     origin = replace(first.origin or TriggerOrigin(), chain=chain, nodes=(), kept=())
