@@ -69,7 +69,7 @@ class ChainWriter:
     def _check_nothing_owed(self, name: str) -> None:
         for run in list_open_runs(self._mirror, name):
             if owed := run.list_owed_handlers():
-                fix = f"end it with dkron execution kill {name}, which still runs that, or delete with --force"
+                fix = f"end it with dkron job kill {name}, which still runs that, or delete with --force"
                 raise writing.HasDependentsError("steps", f"a run of {name} has yet to run {join_names(owed)}: {fix}")
 
     async def _delete(

@@ -102,7 +102,7 @@ async def test_a_dry_run_does_not_hide_the_failed_night(ops):
 async def test_a_chain_that_owes_a_clean_up_is_only_deleted_after_a_kill(ops):
     await ops.apply(*SERVICE)
     run_id = await ops.run(1.5)
-    assert "dkron execution kill etl" in (await ops.call("DELETE", "/v1/jobs/etl")).body["detail"]
+    assert "dkron job kill etl" in (await ops.call("DELETE", "/v1/jobs/etl")).body["detail"]
     await ops.post(f"/v1/jobs/etl/executions/{run_id}-1/kill")
     await asyncio.sleep(2)
     assert (ops.ran, await ops.outcomes()) == (["stop", "work", "start"], ["cancelled"])
