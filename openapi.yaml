@@ -5288,7 +5288,7 @@ paths:
       summary: The silences, maintenance windows and acknowledgements that are not over, the oldest first.
       parameters:
       - name: job
-        description: Only those that name this job, also by a pattern.
+        description: Only those that name this job, its chain or its steps, also by a pattern.
         in: query
         schema: {type: string}
       responses:
@@ -7151,7 +7151,7 @@ components:
         starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, every_node, same_node, rollout,
         retry, approval, chain, steps, first_step, undoes, 'on', nothing_to_do, catchup, queue_limit, concurrency_groups, priority, wait_for_target,
         retention, notify, grace, expected, parameters, notes, intended, source, removed_from, created_at, updated_at, running, waiting,
-        missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage, applied_set, pruned]
+        missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage, applied_set, pruned, retired, unfinished_steps]
       properties:
         id: {type: string}
         name: {type: string}
@@ -7368,6 +7368,12 @@ components:
           nullable: true
         applied_set: {type: string, description: 'The set that has applied the job, and may prune it; empty if there is none.'}
         pruned: {type: boolean, description: Whether it is disabled because its set was applied without it.}
+        retired: {type: boolean, description: 'Whether this step or chain was removed, and only stays until the open runs that have it have
+            ended.'}
+        unfinished_steps:
+          type: array
+          items: {type: string}
+          description: The steps of a chain that an apply has changed before it was stopped. Runs get the version before that.
     Dependency:
       type: object
       required: [parents, require, window, match]
@@ -7446,6 +7452,8 @@ components:
         command: {type: string, x-type: command, description: 'The command and its arguments. Default: the image''s.'}
         shell: {type: string, x-type: boolean, description: 'Runs the command with the image''s /bin/sh instead of its entrypoint. Needed
             for pipes, > and &&. Write the command as text, not as a list.'}
+        strict: {type: string, x-type: boolean, description: 'Stops the shell at the first command that fails, also in a pipe, and uses
+            bash where there is one. A #! line turns it off. A new job is saved with true.'}
         entrypoint: {type: string, x-type: command, description: Replaces the image's entrypoint.}
         env: {type: string, x-type: map, description: Environment variables.}
         volumes: {type: string, x-type: list, description: 'Mounts as SOURCE:TARGET or SOURCE:TARGET:ro. The source is a path on the host,
@@ -7487,6 +7495,8 @@ components:
         overrides: {type: string, x-type: list, description: 'Replaces the container''s command: a list, or comma-separated words.'}
         shell: {type: string, x-type: boolean, description: 'Runs overrides with the image''s /bin/sh. Needed for pipes, > and &&. ECS can''t
             replace an entrypoint, so an entrypoint must execute its arguments.'}
+        strict: {type: string, x-type: boolean, description: 'Stops the shell at the first command that fails, also in a pipe, and uses
+            bash where there is one. A #! line turns it off. A new job is saved with true.'}
         env: {type: string, x-type: map, description: Environment variables.}
         fargate: {type: string, x-type: boolean, description: 'Runs the task on Fargate. Default: where the cluster puts it.'}
         subnet: {type: string, x-type: list, description: 'The subnets, for the network mode awsvpc.'}
@@ -7597,6 +7607,8 @@ components:
             instead.'}
         command: {type: string, x-type: command, description: 'The command and its arguments, which replace the image''s entrypoint.'}
         shell: {type: string, x-type: boolean, description: 'Runs the command with the image''s /bin/sh. Needed for pipes, > and &&.'}
+        strict: {type: string, x-type: boolean, description: 'Stops the shell at the first command that fails, also in a pipe, and uses
+            bash where there is one. A #! line turns it off. A new job is saved with true.'}
         env: {type: string, x-type: map, description: 'Environment variables, also for the containers of a template.'}
         mem_limit: {type: string, x-type: size, description: The most memory that the container may use.}
         cpus: {type: string, x-type: number, description: 'How many CPUs the container may use, such as 0.5.'}
@@ -7670,9 +7682,11 @@ components:
       properties:
         command: {type: string, x-type: text, description: 'The command, as text or as a list of arguments. By default it runs without a
             shell. With a #! line, it runs as a script.'}
-        script: {type: string, x-type: text, description: 'A script to run instead of a command. Without a #! line, /bin/sh runs it.'}
-        shell: {type: string, x-type: boolean, description: 'Runs the command with /bin/sh -c. Needed for pipes, >, &&, ;, $HOME, * and
-            several lines.'}
+        script: {type: string, x-type: text, description: 'A script to run instead of a command. Without a #! line, a shell runs it.'}
+        shell: {type: string, x-type: boolean, description: 'Runs the command with a shell. Needed for pipes, >, &&, ;, $HOME, * and several
+            lines.'}
+        strict: {type: string, x-type: boolean, description: 'Stops the shell at the first command that fails, also in a pipe, and uses
+            bash where there is one. A #! line turns it off. A new job is saved with true.'}
         env: {type: string, x-type: map, description: 'Environment variables. A value may extend another: $PATH:/opt/bin.'}
         env_file: {type: string, x-type: text, description: 'A file on the node with NAME=VALUE lines, which is read at each start.'}
         cwd: {type: string, x-type: text, description: 'The working directory, which may begin with ~ or $HOME. Default: the user''s home,
@@ -7741,6 +7755,8 @@ components:
             agent user''s ~/.ssh/known_hosts.'}
         shell: {type: string, x-type: boolean, x-default: 'true', description: 'Runs the command with the host''s /bin/sh. Turn it off for
             devices that have none, and for keys that allow only one command.'}
+        strict: {type: string, x-type: boolean, description: 'Stops the shell at the first command that fails, also in a pipe, and uses
+            bash where there is one. A #! line turns it off. A new job is saved with true.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Default: no limit.'}
         kill_grace: {type: string, x-type: duration, x-default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
@@ -8621,9 +8637,10 @@ components:
     ChainStep:
       type: object
       description: A job's part in one run of a chain.
-      required: [job_name, parents, state, detail, blocked_by, waiting_for, runs, earlier_runs]
+      required: [job_name, chain, parents, state, detail, blocked_by, waiting_for, runs, earlier_runs]
       properties:
         job_name: {type: string}
+        chain: {type: string, description: The chain in whose run it is a step; else empty.}
         parents:
           type: object
           additionalProperties:

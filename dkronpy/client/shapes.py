@@ -1730,7 +1730,7 @@ class JobInput(TypedDict, total=False):
     script: str | None
     """Short for `executor_config.script`, which it replaces. With a script, `executor` defaults to `shell`."""
     command: str | Sequence[str]
-    """The command. A text runs in `/bin/sh`, and a list without a shell. `executor` defaults to `shell`."""
+    """The command. A text runs in a shell, and a list without one. `executor` defaults to `shell`."""
     url: str | Mapping[str, str]
     """The URL to call. `executor` defaults to `http`."""
     method: str
@@ -1745,3 +1745,5 @@ class JobInput(TypedDict, total=False):
     """The working directory on the node."""
     timeout: str | timedelta
     """How long each attempt may take."""
+    strict: bool
+    """Whether a shell stops at the first command that fails, also in a pipe. A new job is saved with `true`."""
