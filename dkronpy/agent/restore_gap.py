@@ -26,8 +26,13 @@ class OpenRun(TypedDict):
 
 
 async def find_open_runs(store: Store, keys: Keys) -> list[OpenRun]:
-    runs = (stored.value.executions for stored in (await load_records(store, keys, keys.run)).values())
-    found = {each.key.run_key for executions in runs for each in executions if not each.state.is_final}
+    """The run of a chain stands for its steps."""
+    runs = (stored.value.unpack() for stored in (await load_records(store, keys, keys.run)).values())
+    unended = [each for executions in runs for each in executions if not each.state.is_final]
+    chains = {each.key.run_key for each in unended if each.steps is not None}
+    found = {
+        each.key.run_key for each in unended if not each.shared or (each.shared.chain, each.shared.run_id) not in chains
+    }
     return [OpenRun(job=job, run_id=str(run_id)) for job, run_id in sorted(found)]
 
 

@@ -40,6 +40,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.missing_nodes import is_node_away
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, parse_duration
+from dkronpy.storage.catalog.chains import list_heads
 from dkronpy.storage.catalog.job_names import resolve_job_name, state_of
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.history.contract import ExecutionQuery, StoredOutput
@@ -257,6 +258,7 @@ class ExecutionRoutes(ContextResource, tag="executions"):
         Callers who see only some jobs get the number of those that the history still has."""
         today = format_rfc3339(self._now())[:10]
         jobs = self._visibility_of(request).names
+        jobs = jobs and jobs - list_heads(self._mirror)
         counts = await self._history.daily_counts(days, today=today, jobs=jobs)
         return StatsSchema([DaySchema(f"{day.date}T00:00:00Z", day.success, day.failed) for day in counts])
 

@@ -70,6 +70,9 @@ def _describe_failure(execution: Execution) -> str | None:
         return f"{fires} {state.value}: {error or execution.reason.replace('_', ' ')}"
     if state not in FAILURE_VERBS:
         return None
+    if execution.steps is not None:
+        is_wanted = execution.reason in (Reason.REJECTED, Reason.SUPERSEDED)
+        return None if is_wanted else ": ".join(filter(None, (f"the chain's run {FAILURE_VERBS[state]}", error)))
     message = f"an execution {FAILURE_VERBS[state]} on {execution.node}"
     if execution.started is not None and execution.finished is not None and state is not ExecutionState.LOST:
         duration = max(execution.finished - execution.started, 0)

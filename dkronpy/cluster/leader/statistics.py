@@ -220,8 +220,9 @@ class StatisticsWriter:
         elif stored is not None and stored.version[0] == statistics.origin:
             values = stored.values
         counts = state.success_count, state.error_count
-        dsari_name = self._jobs[name].dsari_name if name in self._jobs else ""
-        return JobRow(name, *counts, statistics, last_finished_execution(state), values, state.missed_count, dsari_name)
+        job = self._jobs.get(name) or Job(name)
+        last = last_finished_execution(state)
+        return JobRow(name, *counts, statistics, last, values, state.missed_count, job.dsari_name, bool(job.steps))
 
     async def _retry(self, work: Callable[[], Awaitable[None]]) -> None:
         await retry(work, HistoryError, "can't keep the statistics of jobs in the history", lambda: RETRY_DELAY_SECONDS)
@@ -247,7 +248,8 @@ def _fold_jobs(
         counts = state.success_count, state.error_count
         job = jobs[name]
         last = last_finished_execution(state)
-        folded.append(JobStatistics(name, *counts, kept, last, durations, latencies, job.dsari_name, job.shadow))
+        traits = job.dsari_name, job.shadow, bool(job.steps)
+        folded.append(JobStatistics(name, *counts, kept, last, durations, latencies, *traits))
     return folded
 
 

@@ -83,7 +83,8 @@ class Exporter:
             if cached is None or cached[0] != record.figures.version:
                 values = stored_quantiles(record, self.renderer.quantiles)
                 counts = record.success, record.failed
-                row = JobRow(record.job, *counts, record.figures, record.last, values, dsari_name=record.dsari_name)
+                traits = record.dsari_name, record.is_chain
+                row = JobRow(record.job, *counts, record.figures, record.last, values, None, *traits)
                 cached = record.figures.version, row
             rows[record.job] = cached
         return rows

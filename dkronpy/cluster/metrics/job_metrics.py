@@ -91,6 +91,8 @@ class JobRow:
     """Missed runs; None if unknown."""
     dsari_name: str = ""
     """The job's name in dsari; empty if it has none, or the same."""
+    is_chain: bool = False
+    """A chain gets no series under dsari's names, whose dashboards add up all jobs."""
 
 
 type _Samples = float | list[tuple[str, str, object]] | None
@@ -219,7 +221,7 @@ class JobMetricsRenderer:
             for name, family, time_of in _with_names(_RUNNING_METRICS, dsari):
                 yield metric_header(name, family.kind, family.help)
                 for run in running:
-                    if (at := time_of(run)) is not None:
+                    if (at := time_of(run)) is not None and not (dsari and run.steps):
                         yield f"{name}{{{_run_labels(run, names)}}} {at / 1e9!r}\n"
 
     def render_exporter_metrics(self, seconds: float) -> str:
@@ -243,7 +245,7 @@ class JobMetricsRenderer:
         for dsari, metrics in self._metrics_by_naming.items():
             label = _job_label(dsari_name if dsari else row.job)
             for name, _, samples_of in metrics:
-                samples = samples_of(row, durations, latencies)
+                samples = None if dsari and row.is_chain else samples_of(row, durations, latencies)
                 if isinstance(samples, list):
                     lines.append("".join([f"{name}{end}{{{label}{more}}} {value}\n" for end, more, value in samples]))
                 else:

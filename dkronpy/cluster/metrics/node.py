@@ -11,7 +11,7 @@ from dkronpy import __version__
 from dkronpy.cluster.metrics.gauges import CheckResults, LeaderGauges, LeaderView
 from dkronpy.cluster.metrics.job_metrics import DEFAULT_QUANTILES, JobMetricsRenderer
 from dkronpy.cluster.metrics.statsd import Statsd
-from dkronpy.core.model.runs.execution import ExecutionState, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.planner.batch import Batch
 
@@ -94,7 +94,7 @@ class Metrics:
         """Count the scheduling decisions and the finished executions of a commit by the leader."""
         counts = collections.Counter[tuple[str, str]]()  # Looking up the labels for each fire would be slow.
         for execution in batch.decided:
-            if execution.reason != Reason.SHADOW and not is_trial(execution.job):
+            if execution.reason != Reason.SHADOW and execution.steps is None and not is_trial(execution.job):
                 outcome = execution.state.value if execution.state.is_final else "run"
                 counts[outcome, execution.reason] += execution.count
         for labels, count in counts.items():
@@ -106,6 +106,9 @@ class Metrics:
         for execution, report in batch.results:
             if is_trial(execution.job):
                 continue
+            if execution.steps is not None:  # Its steps are counted, but only the chain has a scheduled time.
+                self._observe_delay(execution)
+                continue
             if execution.state.may_have_run:
                 for sink in self.sinks:
                     sink.record_execution(execution)
@@ -113,9 +116,12 @@ class Metrics:
                 self.fires.labels(execution.state.value, execution.reason).inc()
             if report is None or execution.started is None:
                 continue
-            if (delay := execution.start_delay) is not None:
-                self.lateness.observe(delay / 1e9)
-                since_eligible = max(execution.started - execution.not_before, 0)
-                self.dispatch.observe(min(delay, since_eligible) / 1e9)
+            self._observe_delay(execution)
             if execution.finished is not None and execution.state is not ExecutionState.LOST:
                 self.duration.observe(max(execution.finished - execution.started, 0) / 1e9)
+
+    def _observe_delay(self, execution: Execution) -> None:
+        if execution.started is not None and (delay := execution.start_delay) is not None:
+            self.lateness.observe(delay / 1e9)
+            since_eligible = max(execution.started - execution.not_before, 0)
+            self.dispatch.observe(min(delay, since_eligible) / 1e9)

@@ -97,11 +97,14 @@ def check_dependent(
     recording: ClusterRecording, record: RecordedJob, start: TimeNs, end: TimeNs, findings: ReplayFindings
 ) -> None:
     """Check a job's runs that parents have started in [start, end], and the parents' runs that ended then."""
-    if any(job.is_later_step for job in record.definitions):
+    if any(job.chain for job in record.definitions):
         findings.add_unchecked(RecordingGap.CHAIN, record.name, 0)
         return
     parents, gaps = _find_parent_runs(recording, record)
     unused = dict(parents)
+    for run in (run for step in recording.list_first_steps(record) for run in step.runs):
+        for each in run.first.origin.parents if run.first.origin else ():
+            unused.pop(each.key, None)
     for run in record.runs:
         first = run.first
         keys = [(each.job, each.run_id) for each in first.origin.parents] if first.origin else []
@@ -199,7 +202,8 @@ def _find_gap(record: RecordedJob, job: Job, ended: TimeNs) -> RecordingGap | No
 def _is_complete(run: RecordedRun, record: RecordedJob) -> bool:
     """Whether a run has started and ended, and its executions were neither deleted nor replaced by late results."""
     whole = run.first.run_id >= record.pruned_before and not any(execution.replaced for execution in run.executions)
-    return whole and run.first.attempt == 1 and run.ended != END_OF_TIME_NS
+    has_no_outcome = run.first.reason in (Reason.REJECTED, Reason.SUPERSEDED)  # Such a chain starts no dependents.
+    return whole and not has_no_outcome and run.first.attempt == 1 and run.ended != END_OF_TIME_NS
 
 
 def _replay_triggered_runs(job: Job, parents: Iterable[RecordedRun]) -> Iterator[Execution]:

@@ -37,7 +37,7 @@ def replay(
         for run in runs:
             check_retries(recording.jobs[run.first.job], run, findings)
         for record in records:
-            _check_fires(record, recording.scheduling, start, end, findings)
+            _check_fires(recording, record, start, end, findings)
             check_dependent(recording, record, start, end, findings)
         _discard_clock_deviations(recording, findings)
         if zone is None:
@@ -47,13 +47,17 @@ def replay(
 
 
 def _check_fires(
-    record: RecordedJob, active_since: TimeNs, start: TimeNs, end: TimeNs, findings: ReplayFindings
+    recording: ClusterRecording, record: RecordedJob, start: TimeNs, end: TimeNs, findings: ReplayFindings
 ) -> None:
     """Look for fires that this release computes, but that the recording lacks."""
     name = record.name
-    single = {run.first.fire for run in record.runs if run.first.trigger is Trigger.SCHEDULE and run.first.count == 1}
+    steps = recording.list_first_steps(record)
+    steps = [step for step in steps if any(run.first.trigger is Trigger.SCHEDULE for run in step.runs)]
+    former = [run for step in steps for run in step.runs if run.first.trigger is Trigger.SCHEDULE]
+    runs = [*former, *record.runs]
+    single = {run.first.fire for run in runs if run.first.trigger is Trigger.SCHEDULE and run.first.count == 1}
     # One record can stand for several consecutive fires that did not run.
-    merged = [run.first for run in record.runs if run.first.count > 1]
+    merged = [run.first for run in runs if run.first.count > 1]
     # An ephemeral job has no fires after its first success.
     successes = (run.ended for run in record.runs if any(each.success for each in run.executions))
     first_success = min(successes, default=END_OF_TIME_NS)
@@ -72,7 +76,7 @@ def _check_fires(
             elif not (job.ephemeral and fire >= first_success - MAX_CLOCK_SKEW_NS):
                 yield fire
 
-    low = max(start, record.complete_since, active_since)
+    low = max(start, record.complete_since, recording.scheduling, *(step.complete_since for step in steps))
     high = min(end, record.decided_until)
     if any(unrecorded(start, min(low - 1, high))):
         findings.add_unchecked(RecordingGap.FORGOTTEN, name, 0)

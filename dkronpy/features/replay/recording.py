@@ -217,6 +217,10 @@ class ClusterRecording:
             extended[name] = CalendarRecord((msgspec.structs.replace(first, since=0), *later))
         return Exclusions(extended)
 
+    def list_first_steps(self, record: RecordedJob) -> list[RecordedJob]:
+        """Return the first step of a chain, which has had the chain's fires and triggers up to release 0.6.0."""
+        return [self.jobs[name] for name in record.definitions[0].steps[:1] if name in self.jobs]
+
     def is_calendar_uncertain(self, calendar: str, at: TimeNs) -> bool:
         """Whether the leader may have known another revision of a calendar at this time."""
         record = self.calendars.get(calendar)

@@ -10,6 +10,7 @@ from dkronpy.api.base.known_names import ANY_NAMES
 from dkronpy.api.cluster.routes import parse_settings
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.validation import validate_job, validate_timing
+from dkronpy.client.short_form import HEAD_FIELDS
 from dkronpy.core.model.job import Job, parse_job
 from dkronpy.core.options.executors import check_executor_config, find_executor, register_from_cluster
 from dkronpy.core.options.hidden_options import find_marker_fields
@@ -48,7 +49,8 @@ class RuleViolation(NamedTuple):
 
 def check_job(job: Job) -> list[RuleViolation]:
     """Return what keeps a job from firing, or fails each of its runs. The planner and the runner check the same."""
-    problems = [*validate_timing(job)[1], *check_executor_config(job.executor, job.executor_config)]
+    problems = [*validate_timing(job)[1]]
+    problems += () if job.steps else check_executor_config(job.executor, job.executor_config)
     effect = ViolationEffect.DISABLED if job.disabled else ViolationEffect.BROKEN
     return [RuleViolation("job", job.name, effect, *problem) for problem in problems]
 
@@ -79,6 +81,7 @@ def check_documents(stored: StoredDocuments, names: Sequence[str]) -> list[RuleV
 
 def _check_job_document(document: dict[str, Any], variables: Collection[str]) -> Iterator[RuleViolation]:
     settled = set(find_marker_fields(document))  # The API hides these values.
+    settled.update(HEAD_FIELDS if document.get("first_step") else ())  # The upgrade moves them to the chain.
     with suppress(SpecError):  # The validation below reports the same errors.
         broken = [violation for violation in check_job(parse_job(document)) if violation.field not in settled]
         settled.update(violation.field for violation in broken)

@@ -120,6 +120,8 @@ class ReplayScenario:
 def _finish_run(scheduler: SchedulerState, executions: Sequence[Execution], now: TimeNs) -> list[Batch]:
     """Add a run to the scheduler state, and let its last execution end as recorded. Return the batches that follow."""
     *earlier, last = sorted(executions, key=lambda execution: (execution.attempt, execution.finished or 0))
+    if last.steps is not None:  # Its steps are not replayed, so the run of a chain has to end like any other.
+        last = replace(last, steps=None, node=SCENARIO_NODE)
     scheduler.add_run(Run([*earlier, replace(last, state=ExecutionState.RUNNING, spool=SCENARIO_NODE)]))
     result = ExecutionEnded(last.key, last.state, last.started, last.finished or now, last.exit_code)
     scheduler.inbox.ended.append(result)

@@ -86,8 +86,8 @@ def start_report_receivers(settings: Settings) -> Iterator[str]:
 
 def end_report_receivers(settings: Settings, job: Job) -> Iterator[str]:
     """Yield the receivers of a report on an execution that has ended. A job with its own `notify.to` gets no report
-    mail, and the test job of a failover drill (`DRILL_JOB_NAME`) gets no report at all."""
-    if job.name == DRILL_JOB_NAME:
+    mail. A chain, whose steps are reported, and the test job of a failover drill get no report at all."""
+    if job.steps or job.name == DRILL_JOB_NAME:
         return
     if settings.mail_host and job.owner_email and job.notify.to is None:
         yield MAIL_RECEIVER

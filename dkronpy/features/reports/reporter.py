@@ -125,7 +125,7 @@ class ReportTask(TermTask):
         """Queue a report once its output is stored. Return false if none is needed, or if it has been sent."""
         run = self._scheduler.runs.get((execution.job, execution.run_id))
         job = self._scheduler.job_of(execution)
-        if run is None or job is None:
+        if run is None or job is None or execution.steps is not None:
             return False
         receivers = tuple(end_report_receivers(settings, job))
         # Only the last attempt is reported, but the processors run for every attempt.

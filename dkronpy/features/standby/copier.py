@@ -5,7 +5,8 @@ so the newer version wins, and a deletion leaves a marker. *Unseen* jobs were ed
 and never reached the other cluster, so they are kept and reported."""
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -29,9 +30,10 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.kinds import AnyKind, OnStandby
 from dkronpy.storage.catalog.mirror import Mirror
 from dkronpy.storage.catalog.tables import Versioned
+from dkronpy.storage.catalog.versions import find_head
 from dkronpy.storage.catalog.writers.jobs import JobRecordWriter
 from dkronpy.storage.catalog.writers.secrets import JobSecretWriter, SecretCipher
-from dkronpy.storage.catalog.writing import Writer, guard_unchanged
+from dkronpy.storage.catalog.writing import JobNotFoundError, Writer, guard_unchanged
 from dkronpy.storage.store.contract import CommitTooLargeError, Delete, Guard, Operation, Put, Store
 from dkronpy.util.plain_text import join_names
 from dkronpy.util.time_slices import cooperatively
@@ -275,19 +277,28 @@ class RecordCopier(Writer):
         prefix = f"{self._keys.job.name}/"
         deleted = (key for key, text in self._to_copy.items() if text is None)
         gone = {key.removeprefix(prefix) for key in deleted if key.startswith(prefix)}.difference(keep)
-        while leaves := [name for name in gone if name in self._mirror.jobs and name not in self._mirror.dependents]:
+        while leaves := [name for name in gone if self._may_be_deleted(name, gone)]:
             edited = {name: self._mirror.jobs[name].value.since for name in leaves}
             await self._jobs.delete_independent(edited, by=STANDBY_AUTHOR)
             for name in self._mirror.jobs.keys() & leaves:
-                await self._jobs.delete(name, by=STANDBY_AUTHOR, take=True)
+                with suppress(JobNotFoundError):  # The leader deletes retired steps by itself.
+                    await self._jobs.delete(name, by=STANDBY_AUTHOR, take=True)
         return [prefix + name for name in gone if name in self._mirror.jobs]
 
+    def _may_be_deleted(self, name: str, gone: Collection[str]) -> bool:
+        """A chain goes before its steps, so that a takeover never finds it with only some of them."""
+        job = self._mirror.definitions.get(name)
+        head = find_head(self._mirror, job)
+        return job is not None and name not in self._mirror.dependents and (head is None or head.name not in gone)
 
-async def _batches(keys: Iterable[str]) -> Iterator[list[str]]:
-    """Split the keys into batches that can be written at the same time. All jobs come before their states."""
-    by_kind: dict[str, list[str]] = {}
-    async for key in cooperatively(keys):
-        by_kind.setdefault(key.partition("/")[0], []).append(key)
+
+async def _batches(records: Mapping[str, str | None]) -> Iterator[list[str]]:
+    """Split the keys into batches that can be written at the same time. All jobs come before their states, and a chain
+    after the steps that its version names."""
+    by_kind: dict[tuple[str, bool], list[str]] = {}
+    async for key in cooperatively(records):
+        is_chain = '"steps":[' in (records[key] or "")  # Decoding each job twice would slow a first copy down.
+        by_kind.setdefault((key.partition("/")[0], is_chain), []).append(key)
     return (
         of_kind[start : start + MAX_CONCURRENT_WRITES]
         for _, of_kind in sorted(by_kind.items())

@@ -170,7 +170,7 @@ def find_placement_problems(jobs: Collection[Job], nodes: Sequence[Member]) -> I
     candidates = CandidateNodes(nodes)
     unplaceable: list[str] = []
     for job in jobs:
-        if not (job.disabled or job.shadow or job.is_external or _has_node(candidates, job)):
+        if not (job.disabled or job.shadow or job.is_external or job.steps or _has_node(candidates, job)):
             unplaceable.append(job.name)
         yield
     unplaceable.sort()

@@ -28,11 +28,12 @@ def derive_id(run: Execution, job_created: TimeNs, part: str, size_bytes: int) -
 
 def find_causes(run: Execution) -> tuple[str, list[str]]:
     """Return the `traceparent` whose trace the run continues, or "", and those of its other causes. A job with several
-    parents follows the one that ended last. A rerun doesn't follow its parents, whose trace may be days old."""
+    parents follows the one that ended last. A rerun doesn't follow its parents, whose trace may be days old. A step
+    belongs to the span of its chain's run."""
     if run.origin is None:
         return "", []
     parents = [each.traceparent for each in sorted(run.origin.parents, key=lambda each: each.at) if each.traceparent]
-    if run.trigger is Trigger.PARENT and parents:
+    if run.trigger is Trigger.PARENT and parents and not (run.follows_step and run.origin.traceparent):
         return parents[-1], parents[:-1]
     return run.origin.traceparent, parents
 
@@ -50,7 +51,10 @@ def outline_run(run: Run) -> SpanOutline:
     }
     if not run.may_have_run:
         attributes["dkron.reason"] = first.reason
-    has_failed = not run.succeeded if run.may_have_run else first.should_have_run
+    has_failed = run.has_failed
+    if first.steps is not None and first.reason:
+        attributes |= {"dkron.state": (state := first.state.value), "dkron.reason": first.reason}
+        has_failed = has_failed and first.reason not in (Reason.REJECTED, Reason.SUPERSEDED)
     return SpanOutline("", run.job, start, run.ended_at, attributes, state if has_failed else "")
 
 
@@ -65,7 +69,7 @@ def outline_parts(run: Run, due: TimeNs) -> Iterator[SpanOutline]:
     began = min(map(_start_of, attempts.values()), default=run.ended_at)
     reason = first.waited_for if attempts else first.reason
     yield from _wait("start", due, began, "" if reason == Reason.APPROVAL else reason)
-    for attempt in attempts.values():
+    for attempt in attempts.values() if first.steps is None else ():  # A chain has its steps instead.
         if previous := attempts.get((attempt.attempt - 1, attempt.retry_of or attempt.node)):
             yield from _wait(attempt.id, previous.finished or due, _start_of(attempt), "retry")
         yield _outline_attempt(attempt)

@@ -32,6 +32,11 @@ def find_blocking_ancestors(mirror: Mirror, job: Job) -> frozenset[str]:
     return find_broken_ancestors(job, mirror.definitions.get, partial(state_of, mirror), partial(is_spent, mirror))
 
 
+def list_heads(mirror: Mirror) -> frozenset[str]:
+    """Return the names of the chains, whose runs must not be counted beside those of their steps."""
+    return frozenset(name for name in mirror.chains if (job := mirror.definitions.get(name)) and job.steps)
+
+
 def without_repeats(mirror: Mirror, broken: Set[str]) -> list[str]:
     """Return these broken jobs, except for the chains whose failure is that of a step among them."""
 

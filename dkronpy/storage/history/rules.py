@@ -94,6 +94,8 @@ def day_contribution(execution: Execution) -> tuple[str, int, int] | None:
     state = execution.state
     if not (state.is_final and state.may_have_run) or execution.finished is None or is_trial(execution.job):
         return None
+    if execution.steps is not None:  # The steps of a chain count instead.
+        return None
     success = execution.success
     return _format_day(execution.finished // DAY), int(success), int(not success)
 

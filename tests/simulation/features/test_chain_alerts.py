@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from dkronpy.agent.restore_gap import find_open_runs
 from dkronpy.core.model.job import ApprovalPolicy, Concurrency, Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
@@ -12,9 +13,12 @@ from dkronpy.core.model.outage import NotifyEvent, NotifySettings, OutageKind, U
 from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch
-from dkronpy.core.values.units import HOUR, MINUTE, SECOND
+from dkronpy.core.values.units import HOUR, MINUTE
 from dkronpy.features.alerts.model.channel import RoutingRule
+from dkronpy.storage.catalog.keys import Keys, encode
+from dkronpy.storage.store.contract import Put
 from tests.simulation.watched import Watched
+from tests.support.storage.memory_store import MemoryStore
 
 FAILED, MISSED, LONG = OutageKind.FAILED, OutageKind.MISSED, OutageKind.LONG
 SALES = NotifySettings(to=("sales",))
@@ -51,7 +55,7 @@ class Pipeline(Watched):
         super()._commit(step)
 
     def wait(self, duration: int) -> None:
-        self.run(duration, 30 * SECOND)
+        self.run(duration, MINUTE)
 
     def hour(self, *failing: str) -> None:
         self.failing = {f"etl-{name}" for name in failing}
@@ -249,3 +253,18 @@ def test_disabling_the_chain_ends_the_outage_of_its_step() -> None:
     world.put_chain(replace(world.store.jobs["etl"], disabled=True))
     world.wait(5 * MINUTE)
     assert [name for name, state in world.store.states.items() if state.outage] == []
+
+
+async def test_a_restore_leaves_an_open_run_to_a_person() -> None:
+    world = Pipeline()
+    world.duration = 1000 * HOUR
+    world.hour()
+    store, keys = MemoryStore(), Keys("dkron")
+    await store.open()
+    await store.commit([], [Put(keys.run(*key), encode(run)) for key, run in world.store.runs.items()])
+    assert [run["job"] for run in await find_open_runs(store, keys)] == ["etl"]
+    world.crash()
+    world.store.cursor = replace(world.store.cursor, restored=world.now)
+    world.nodes["n1"].running = dict.fromkeys(world.nodes["n1"].running, world.now)
+    world.wait(10 * MINUTE)
+    assert (world.problems(), world.status()) == (CHAIN_FAILED, JobStatus.FAILED)

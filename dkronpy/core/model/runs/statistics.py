@@ -102,3 +102,4 @@ class JobStatistics(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A copy of `Job.dsari_name`, because a program that only reads the history has no job definitions."""
     shadow: bool = False
     """`Job.shadow`, for the same reason."""
+    is_chain: bool = False

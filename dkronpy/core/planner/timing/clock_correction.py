@@ -214,7 +214,8 @@ def correct_edits(edits: Sequence[Edit], now: TimeNs) -> Mapping[TimeNs, Edit]:
         before = since
         job = edit.job
         if job is not None:
-            job = replace(job, since=since, created=since if job.created > now else job.created)
+            stamped = job.stamp if job.chain and job.created > now else job.stamped  # Its chain's version names that.
+            job = replace(job, since=since, created=since if job.created > now else job.created, stamped=stamped)
         corrected[edit.since] = replace(edit, since=since, job=job)
     return corrected
 

@@ -13,7 +13,7 @@ from dkronpy.api.base.context import ApiContext, ContextUser
 from dkronpy.api.base.visibility import PerVisibility, Visibility
 from dkronpy.core.model.auth.roles import Permission
 from dkronpy.core.model.deleted_job import is_in_trash
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
+from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentStatus, Reason
 from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.units import MINUTE, DurationNs, TimeNs
 from dkronpy.storage.catalog.tables import RecordChange
@@ -173,6 +173,10 @@ class LastDayCounter(ContextUser):
         name, so it is not a problem of the current job."""
         if is_trial(execution.job) or is_in_trash(execution.job):
             return
+        if execution.steps is not None:  # The steps of a chain count instead.
+            if _is_only_problem_of_chain(execution):
+                self._note_problem(execution, deleted_until)
+            return
         if execution.success and (due := self._minute_at(execution.run_id)) is not None:
             due.due_success += 1
         end = _end_time(execution)
@@ -189,11 +193,14 @@ class LastDayCounter(ContextUser):
             case _:
                 minute.failed += 1
                 minute.killed += execution.state is ExecutionState.KILLED
+        self._note_problem(execution, deleted_until)
+
+    def _note_problem(self, execution: Execution, deleted_until: TimeNs | None) -> None:
         if deleted_until is not None and is_deleted_until(execution, deleted_until):
             return
         if execution.state in PROBLEM_STATES or execution.counts_as_missed:
             known = self._problems.get(execution.job)
-            if known is None or _end_time(known) <= end:
+            if known is None or _end_time(known) <= _end_time(execution):
                 self._problems[execution.job] = execution
             if len(self._problems) > 2 * MAX_PROBLEM_JOBS:  # A search for each problem would slow a busy leader.
                 newest = sorted(self._problems.values(), key=_end_time)[-MAX_PROBLEM_JOBS:]
@@ -229,6 +236,13 @@ class LastDayCounters(PerVisibility[LastDayCounter]):
             for visibility in viewers:
                 _, counter = self._cached[visibility]
                 counter.apply(change)
+
+
+def _is_only_problem_of_chain(run: Execution) -> bool:
+    """Return whether the run of a chain has failed or was lost, although none of its steps has failed."""
+    failures = (ParentStatus.FAILED, ParentStatus.PARTIALLY_FAILED)
+    has_failed_step = run.steps is not None and any(step.status in failures for step in run.steps.steps)
+    return run.state in (ExecutionState.FAILED, ExecutionState.LOST) and not has_failed_step
 
 
 def _end_time(execution: Execution) -> TimeNs:

@@ -236,7 +236,8 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         now = self._now()
         scope = AlertScope(self._context, visibility)
         members = scope.members
-        running = sorted(visibility.in_flight(), key=lambda run: (run.started or run.decided, run.job))
+        without_heads = (run for run in visibility.in_flight() if run.steps is None)
+        running = sorted(without_heads, key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(MINUTES_PER_DAY)
         states = Counter(run.state for run in running)
         alarms = [_describe_alarm(name, alarm, visibility) for name, alarm in open_alarms(self._mirror).items()]
@@ -295,10 +296,11 @@ class OverviewRoutes(ContextResource, tag="cluster"):
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
         jobs = visibility.jobs
         failed = (name for name, state in self._mirror.notable_states.items() if state.status in failing)
+        visible = (jobs[name].value for name in failed if name in jobs)
         return JobCountsSchema(
             total=len(jobs),
             disabled=sum(name in jobs for name in self._mirror.disabled),
-            failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
+            failing=len({job.chain_name or job.name for job in visible if not job.shadow}),
             in_outage=len(without_repeats(self._mirror, visibility.outages)),
             shadow=sum(name in jobs for name in self._mirror.shadows),
             moving=sum(name in jobs for name in self._context.jobs_marked("counterpart")),

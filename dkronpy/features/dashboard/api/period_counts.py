@@ -1,8 +1,8 @@
 """Counts the executions that were due in a period, by result and time, and finds the largest start delays.
 
-The counts match the lists of `/v1/executions`, without the fires of shadows (jobs that start nothing). Successes are
-also counted in memory, because the history may not keep a whole day of a frequent job. `missed` counts every fire that
-should have run, even if it was skipped or shares its record with others."""
+The counts match the lists of `/v1/executions`, without the fires of shadows (jobs that start nothing) and the runs of
+chains, whose steps count. Successes are also counted in memory, because the history may not keep a whole day of a
+frequent job. `missed` counts every fire that should have run, even if it was skipped or shares a record."""
 
 import asyncio
 from collections import defaultdict
@@ -21,6 +21,7 @@ from dkronpy.core.model.runs.trial import is_trial
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DAY, MINUTE, SECOND, DurationNs, TimeNs
 from dkronpy.features.dashboard.api.last_day import LastDayCounters
+from dkronpy.storage.catalog.chains import list_heads
 from dkronpy.storage.history.contract import ExecutionQuery
 from dkronpy.util.tasks import shielded
 
@@ -91,6 +92,11 @@ class PeriodCounter(ContextUser):
             for name, totals in columns.items():
                 excess = await self._count_buckets(name, of_no_job, period)
                 columns[name] = [max(total - count, 0) for total, count in zip(totals, excess, strict=True)]
+        heads = list_heads(self._mirror)
+        if heads := heads if jobs is None else heads & jobs:
+            for name in ("success", "failed", "killed"):
+                excess = await self._count_buckets(name, heads, period)
+                columns[name] = [max(total - count, 0) for total, count in zip(columns[name], excess, strict=True)]
         if any(columns["skipped"]) and (shadows := self._find_shadows(period, visibility)):
             counts = zip(columns["skipped"], buckets, strict=True)
             columns["skipped"] = await asyncio.gather(*(self._subtract_shadows(shadows, *count) for count in counts))

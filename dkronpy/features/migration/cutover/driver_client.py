@@ -52,7 +52,7 @@ def build_subject(mirror: Mirror, job: Job, counterpart: model.Counterpart, sinc
             old_job = migration.counterpart
         else:  # a user may have copied it
             old_job = model.Counterpart(counterpart.scheduler, step.name)
-        if step.name != job.name:
+        if step.name != job.name and (migration is not None or not step.chain):
             dependents.append(model.MigratingJob(step, old_job, since))
     return model.MigratingJob(job, counterpart, since, tuple(sorted(dependents, key=lambda each: each.job.name)))
 

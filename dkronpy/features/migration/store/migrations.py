@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from dkronpy.core.model.auth.audit import AuditAction, ObjectKind
 from dkronpy.core.model.job import Job
-from dkronpy.core.planner.chains.graph import find_steps
+from dkronpy.core.planner.chains.graph import find_reachable
 from dkronpy.core.values.units import TimeNs
 from dkronpy.features.migration.kinds import COMPARISONS, MIGRATIONS
 from dkronpy.features.migration.model.cutover_rules import (
@@ -47,8 +47,12 @@ def root_ancestors(mirror: Mirror, job: Job) -> list[Job]:
 
 
 def chain_of(mirror: Mirror, job: Job) -> list[Job]:
-    """Return the job and all jobs that run after it, which move with it."""
-    return [mirror.jobs[name].value for name in find_steps(job.name, mirror.dependents)]
+    """Return the job and all jobs that run after it or as its steps, which move with it."""
+
+    def started_by(name: str) -> tuple[str, ...]:
+        return (*mirror.dependents.get(name, ()), *mirror.chains.get(name, ()))
+
+    return [mirror.jobs[name].value for name in find_reachable(job.name, started_by)]
 
 
 class MigrationWriteHooks(writing.WriteHooks):
@@ -115,6 +119,10 @@ class MigrationWriter(writing.Writer):
         def change(job: Job, migration: Migration) -> _Update:
             if migration.switch is not None and is_rolling_back(job, migration.switch) != shadow:
                 raise _cutover_in_progress_error(job, migration)
+            shadows = [step.name for step in self._mirror.chains.get(name, {}).values() if step.shadow]
+            if shadows and not shadow:
+                fix = f"first run dkron job edit {shadows[0]} --set shadow=false, as it only runs when the chain does"
+                raise writing.WrongSchedulerError("shadow", f"nobody would run the step {shadows[0]}: {fix}")
             if job.shadow == shadow:
                 if not shadow and not migration.cut:
                     fix = "to keep only this one, stop it there"

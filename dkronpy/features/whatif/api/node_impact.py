@@ -21,6 +21,7 @@ from dkronpy.core.values.units import SECOND, TimeNs
 from dkronpy.features.whatif.forecast.absences import NodeAbsence, NodeAvailability
 from dkronpy.features.whatif.forecast.fire_series import Effect
 from dkronpy.storage.catalog.job_names import is_spent
+from dkronpy.storage.catalog.versions import find_head
 from dkronpy.util.time_slices import cooperatively
 
 
@@ -57,9 +58,11 @@ class NodeImpactRoutes(ContextResource, tag="cluster"):
         lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
         async for stored in cooperatively(await self._context.compiled_jobs(request)):
             job = stored.value
-            if not (job.disabled or job.shadow or is_spent(self._mirror, job)):
+            head = find_head(self._mirror, job) or job
+            if not (job.disabled or head.disabled or job.shadow or is_spent(self._mirror, head)):
                 for shortage in fleet.shortages(job, job):
-                    lacking[shortage.effect].append((self._context.job_json.next_fire(stored) or NEVER, job.name, job))
+                    due = self._context.job_json.next_fire(self._mirror.jobs.get(head.name, stored))
+                    lacking[shortage.effect].append((due or NEVER, job.name, job))
 
         def first(effect: Effect) -> tuple[list[ImpactedJobSchema], int]:
             jobs = lacking[effect]

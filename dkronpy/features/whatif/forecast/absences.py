@@ -51,7 +51,7 @@ class NodeAvailability:
 
     def shortages(self, old: Job | None, job: Job) -> tuple[NodeShortage, ...]:
         """Return the periods in which the changed `job` would lack nodes, in order. `old` is its current version."""
-        if job.is_external or (usual := self._matching_nodes(job)) is None:
+        if job.is_external or job.steps or (usual := self._matching_nodes(job)) is None:
             return ()
         if not usual.alive:
             # If the job already has no node, that is not an effect of the change.

@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import repeat
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -110,7 +111,8 @@ class ScenarioComparison:
         candidates: dict[str, tuple[NodeShortage, ...]] = {}
         for name in self._names:
             old = self._before.jobs.get(name)
-            shortages = self._shortages(name)
+            new_job = self._after.jobs.get(name)
+            shortages = self._shortages(new_job.steps[0] if new_job and new_job.steps else name)  # A chain has no node.
             is_edited = old is None or old is not self._after.jobs.get(name)
             if shortages or is_edited or self._before.exclusion_key(old) != self._after.exclusion_key(old):
                 pair = self._pairs[name] = self._get_series(self._before, name), self._get_series(self._after, name)
@@ -145,10 +147,17 @@ class ScenarioComparison:
     def find_affected_dependents(self, changed: Sequence[ChangedRuns]) -> IncrementalWork[list[AffectedDependent]]:
         """Return the jobs that would run differently after their parents, by name."""
         children = defaultdict[str, list[str]](list)
+        needed_by: dict[str, str] = {}
         own_effects: dict[str, tuple[bool, Effect | None]] = {}
         for name in self._names:
             trigger = self._dependency_key(self._after, name)
             effects = set[Effect]()
+            if (step := self._after.jobs.get(name)) is not None and step.first_step:
+                children[step.chain].append(name)
+                if (head := self._after.jobs.get(step.chain)) is not None and head.parents:
+                    effects = {each.effect for each in self._shortages(name) if each.start < self.end}
+            elif step is not None and step.chain and not step.is_handler:  # The jobs after the chain need the step.
+                needed_by[name] = step.chain
             if trigger is not None:
                 for parent in self._after.jobs[name].parents:
                     if self.stays_shadow(name) or not self.stays_shadow(parent):
@@ -163,8 +172,10 @@ class ScenarioComparison:
         parents = defaultdict[str, set[str]](set)
         # The list grows during the loop, which makes this a breadth-first search.
         for parent in queue:
-            for name in children[parent]:
-                parents[name].add(parent)
+            chain = needed_by.get(parent, "")
+            after_chain = [name for name in children[chain] if not self._after.jobs[name].first_step]
+            for name, cause in (*zip(children[parent], repeat(parent)), *zip(after_chain, repeat(chain))):
+                parents[name].add(cause)
                 if name not in reached:
                     reached.add(name)
                     queue.append(name)

@@ -131,7 +131,7 @@ class TimelineBuilder:
             nodes = self.candidates.for_job(job)
         except ValueError:
             return (), False  # this version can't read the job's tags
-        return () if job.is_external else nodes.alive, nodes.limit >= len(nodes.alive)
+        return () if job.is_external or job.steps else nodes.alive, nodes.limit >= len(nodes.alive)
 
     def _group(self, name: str) -> ConcurrencyGroup:
         return self.groups.get(name, ConcurrencyGroup())
@@ -194,17 +194,19 @@ class TimelineBuilder:
         self, job: Job, start: TimeNs, end: TimeNs, unit: DurationNs
     ) -> Iterator[tuple[RunInterval, int]]:
         """Yield the job's intervals, each with its cost in steps. Fires that a calendar excludes have a count of 0."""
+        name = job.name
+        job = self.jobs.get(job.chain, job) if job.first_step else job  # It takes a node when its chain fires.
         if job.shadow or self.is_spent(job) or (schedule := readable_schedule(job)) is None:
             return
         if job.ephemeral and (only := self.exclusions.next_fire(job, schedule, self.now)) is not None:
             end = min(end, only + 1)
         if not (arithmetic := schedule.has_fast_count):
             unit = min(unit, MINUTE)
-        usual = self.expected_duration(job.name)
+        usual = self.expected_duration(name)
         since = max(start - usual, self.now + 1)
         for fire, count in count_fires_by_interval(job, schedule, self.exclusions, since, end, unit):
             stop = max(fire + usual, fire - fire % unit + unit if count > 1 else fire)
-            yield RunInterval(fire, stop, job.name, FUTURE_STATE, count), 1 if arithmetic else max(count, 1)
+            yield RunInterval(fire, stop, name, FUTURE_STATE, count), 1 if arithmetic else max(count, 1)
 
     def past_intervals(self, track: Track, executions: Iterable[Execution]) -> IncrementalWork[list[RunInterval]]:
         """Return the intervals of executions on a track. One attempt on several nodes gives one interval, with the

@@ -12,8 +12,10 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from dkronpy.client.short_form import Part, expand_in_file
 from dkronpy.cluster.config import FileToken, TokenScope
 from dkronpy.core.model.auth.roles import Role, RoleLevel
+from dkronpy.core.model.chain_version import find_unfinished_steps
 from dkronpy.core.model.job import Job
 from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Backfill, BackfillPolicy
@@ -56,7 +58,8 @@ class Regions:
 
     async def send(self, method: str, path: str, body: object = None) -> None:
         async with self.api.request(method, path, json=body) as response:
-            assert response.ok, await response.text()
+            text = await response.text()  # An apply answers while it writes.
+            assert response.ok, text
 
     async def bulletin(self) -> SyncResponse:
         bulletin = await self.partner.exchange(self.copier.next_request(STANCE))
@@ -485,3 +488,30 @@ async def test_a_reversed_chain_is_copied(regions: Regions) -> None:
     assert descendants(west.mirror, "a") == ["b"], "halfway through the copy, the jobs form a loop"
     await regions.share(job("b"), job("a", parent_job="b"))
     assert records(west, "jobs") == records(regions.east, "jobs")
+
+
+async def test_a_chain_is_copied_after_its_steps_and_deleted_before_them(regions: Regions) -> None:
+    east, west = regions.east, regions.west
+    changed: list[str] = []
+    west.mirror.subscribe(lambda changes: changed.extend(change.name for change in changes), west.keys.job)
+
+    async def apply(**commands: str) -> None:
+        steps = [{"name": name, "command": command} for name, command in commands.items()]
+        jobs = [each.fields for each in expand_in_file(Part((), {"name": "etl", "schedule": "@daily", "steps": steps}))]
+        await regions.send("POST", "/v1/apply", {"jobs": jobs})
+        changed.clear()
+        assert await regions.copy() == CopyResult()
+        assert records(west, "jobs") == records(east, "jobs")
+        assert changed[-1] == "etl"
+
+    await apply(a="true", b="true")
+    await apply(a="false", b="true", c="true")
+    head = west.mirror.definitions["etl"]
+    assert find_unfinished_steps(head, west.mirror.chains["etl"].values()) == []
+    await regions.send("POST", "/v1/jobs/etl/rename", {"name": "night"})
+    await regions.copy_renames()
+    assert records(west, "jobs") == records(east, "jobs")
+    await regions.send("DELETE", "/v1/jobs/night")
+    changed.clear()
+    await regions.copy()
+    assert (changed[0], records(west, "jobs")) == ("night", {})

@@ -27,6 +27,7 @@ from dkronpy.core.model.records import (
     Sweep,
     TriggerRecord,
 )
+from dkronpy.core.model.runs.chain_record import ChainRecord, ChainStep
 from dkronpy.core.model.runs.execution import (
     ChainContext,
     Execution,
@@ -90,6 +91,7 @@ VALUES: dict[str, object] = {
     ),
     f"runs/tick/{T - 20 * SECOND:020d}": RunRecord((ran("tick", T - 20 * SECOND),)),
     f"triggers/child/{T + 7:020d}": TriggerRecord(T + 7, by="someone"),
+    f"formersteps/etl-load/{7:020d}": Job("etl-load", 7, chain="etl", stamped=7, executor="shell"),
     "drains/n9": Drain(5, "someone"),
     "backfills/tick": Backfill(T - 5, "someone", 5, 9, BackfillPolicy.ALL, 2, (6, 8)),
     "cursor": Cursor(T, "tick", 99),
@@ -116,6 +118,12 @@ KEPT = [
     ),
     ran("tick", T + 8, fire=6, trigger=Trigger.BACKFILL, origin=TriggerOrigin("someone", T - 5)),
     ran("ext", T - 10 * SECOND + 4, fire=T - 10 * SECOND, reported="a"),
+    ran(
+        "child",
+        T + 6,
+        trigger=Trigger.MANUAL,
+        steps=ChainRecord((ChainStep("a", "etl-a", 7, run_id=T, status="failed"),)),
+    ),
     ran("tick", T + 10 * SECOND + 3),  # imported: the schedule has no such fire
 ]
 LEFT = [

@@ -8,7 +8,17 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
 from dkronpy.api.base.trace_context import traceparent_of
-from dkronpy.core.model.runs.execution import Execution, ExecutionState, ParentRun, RunApproval, Trigger, TriggerOrigin
+from dkronpy.core.model.runs.chain_record import ChainRecord
+from dkronpy.core.model.runs.execution import (
+    ChainContext,
+    Execution,
+    ExecutionState,
+    ParentRun,
+    RunApproval,
+    SharedContext,
+    Trigger,
+    TriggerOrigin,
+)
 from dkronpy.core.planner.run import Run
 from dkronpy.features.traces.feature import wants_traces
 from dkronpy.features.traces.tracer import RunTracer
@@ -50,6 +60,18 @@ def test_approval_a_queue_and_a_retry_on_another_node_are_waiting():
         ("waiting", 120, 130, "retry", None),
         ("attempt 2", 130, 140, None, None),
     ]
+
+
+def test_the_run_of_a_chain_has_its_steps_instead_of_an_attempt():
+    head = replace(RAN, job="etl", node="", started=100, steps=ChainRecord(()))
+    assert outline(head) == [("etl", 100, 120, None, None)]
+    assert outline(replace(head, state=ExecutionState.KILLED, reason="rejected")) == [
+        ("etl", 100, 120, "rejected", None)
+    ]
+    context = ChainContext(shared=SharedContext("etl", 100))
+    origin = TriggerOrigin(parents=(ParentRun("etl-a", 90, traceparent=B),), chain=context, traceparent=A)
+    step = spans_of(replace(RAN, trigger=Trigger.PARENT, origin=origin))[0]
+    assert (traceparent(step.parent), [traceparent(link.context) for link in step.links]) == (A, [B])
 
 
 def test_a_run_that_never_starts_only_waits():

@@ -58,6 +58,24 @@ def effects(*arguments: Any, **more: Any) -> dict[str, int]:
     return {effect.value: runs for each in changed for effect, runs in each.effects.counts.items()}
 
 
+def test_a_chain_lacks_a_node_when_its_steps_do() -> None:
+    jobs = [
+        Job("etl", schedule="@daily", timezone="UTC", steps=("etl-a", "etl-b")),
+        Job("etl-a", chain="etl", first_step=True, tags={"node": "app1"}),
+        Job("etl-b", chain="etl", parent_job="etl-a", tags={"node": "app2"}),
+        Job("bill", parent_job="etl", tags={"node": "app1"}),
+    ]
+
+    def without(node: str) -> tuple[list[str], list[tuple[str, Sequence[str], Effect | None]]]:
+        asked = prospect(jobs, jobs, away=[NodeAbsence(frozenset({node}), START, START + 7 * DAY)])
+        changed = done(asked.compare_jobs(lambda: True))
+        dependents = done(asked.find_affected_dependents(changed))
+        return [each.name for each in changed], [(each.name, each.parents, each.nodes) for each in dependents]
+
+    assert without("app1")[0] == ["etl"]
+    assert without("app2") == ([], [("bill", ["etl"], None), ("etl-b", [], Effect.NO_NODE)])
+
+
 def blackout(start: int, length: int) -> dict[str, str]:
     return {"start": format_rfc3339(START + start), "end": format_rfc3339(START + start + length)}
 
