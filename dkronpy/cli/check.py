@@ -176,6 +176,8 @@ def _report_run(
     first, _, rest = newest["output"].replace("\r", "").partition("\n")
     text, _, plugin_data = first.partition("|")
     plugin_text = f": {sanitize(text.strip())}" if job.get("check") and text.strip() else ""
+    if job.get("steps") and newest["error"]:  # It names the steps that have failed.
+        plugin_text = f": {sanitize(newest['error'])}"
     ago = format_approximate_duration(age)
     message = f"{newest['state']} {ago} ago{late}{remark}{disabled}{plugin_text}{alarm_remark}"
     data = _format_performance_data(newest, age, arguments, plugin_data)

@@ -2,7 +2,7 @@
 fires start nothing."""
 
 import heapq
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
@@ -46,6 +46,7 @@ from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import MINUTE, SECOND, TimeNs, format_duration
 from dkronpy.storage.catalog.job_names import is_spent, state_of
 from dkronpy.storage.history.contract import ExecutionQuery
+from dkronpy.util.plain_text import join_names, pluralize
 
 MAX_NEARBY_FIRES: Final = 20
 """The most fires that are returned before, and after, the explained time."""
@@ -130,7 +131,7 @@ class ExplainRoutes(ContextResource, tag="schedules"):
         names_second = query.at is not None and query.at % MINUTE != 0
         if query.minute() and not names_second and moment.fire is None and not moment.executions:
             moment = await MomentReader(self._context).read_moment(job.name, edits, at, MINUTE)
-        explainer = _FireExplainer(self._context, job, now, show)
+        explainer = _FireExplainer(self._context, job, now, show, visibility.sees)
         explanation = explainer.add_triggers(explainer.explain_moment(edits, moment), moment)
         due = moment.fire or (moment.executions[0].fire if moment.executions else None)
         repeated = await explainer.explain_repetition(moment)
@@ -178,6 +179,7 @@ class _FireExplainer(ContextUser):
     _job: Job
     _present: TimeNs
     _show: TimeFormatter
+    _sees: Callable[[str], bool]
 
     def explain_moment(self, edits: Sequence[Edit], moment: JobMoment) -> VerdictText:
         job = moment.job
@@ -293,6 +295,8 @@ class _FireExplainer(ContextUser):
         if job.is_external:
             words = f"its host will run it, and has {format_duration(job.grace)} to report that"
             return VerdictText(FireVerdict.WILL_RUN, words)
+        if job.steps:
+            return self._explain_steps(job)
         cut_off = self._find_cut_off(fit)
         nodes = [name for name in fit.in_session if name not in cut_off]
         if cut_off and not nodes:
@@ -302,13 +306,24 @@ class _FireExplainer(ContextUser):
         words = f"it will run on {_list_nodes(job, nodes)}"
         if self._cluster.leader() is None:
             words += ", once a server leads the cluster"
-        in_flight = any(not run.value.state.is_final for run in self._mirror.executions.get(job.name, {}).values())
         more = [_describe_reserved_nodes(fit)] if fit.refusing else []
         if cut_off:
             more.append(f"{join_names_with_verb(sorted(cut_off), 'is', 'are')} unreachable: see dkron status.")
+        return VerdictText(FireVerdict.WILL_RUN, words, " ".join((*more, *self._explain_overlap(job))))
+
+    def _explain_steps(self, chain: Job) -> VerdictText:
+        """Explain a future fire of a chain, which needs no node itself."""
+        candidates = candidates_of(self._services)
+        steps = (step for name in chain.steps if self._sees(name) and (step := self._mirror.definitions.get(name)))
+        stranded = [step.name for step in steps if not (step.same_node or candidates.for_job(step).in_session)]
+        more = [f"At present, no node can run {join_names(stranded)}."] if stranded else []
+        words = f"it will run its {pluralize(len(chain.steps), 'step')}"
+        return VerdictText(FireVerdict.WILL_RUN, words, " ".join((*more, *self._explain_overlap(chain))))
+
+    def _explain_overlap(self, job: Job) -> Iterator[str]:
+        in_flight = any(not run.value.state.is_final for run in self._mirror.executions.get(job.name, {}).values())
         if in_flight and job.concurrency is not Concurrency.ALLOW:
-            more.append(f"If the current run is still running then, {_OVERLAP_WORDS[job.concurrency]}.")
-        return VerdictText(FireVerdict.WILL_RUN, words, " ".join(more))
+            yield f"If the current run is still running then, {_OVERLAP_WORDS[job.concurrency]}."
 
     def _find_cut_off(self, fit: MatchingNodes) -> dict[str, str]:
         """Return the problem of each of a job's nodes that gets no runs because of closed ports."""

@@ -184,14 +184,18 @@ def _describe_results(executions: Sequence[Execution]) -> str:
         elif execution.state.is_final and (reason := explain_failure(execution)) and not execution.success:
             more += f" ({reason})"
         words = _SLOT_WORDS.get(execution.reason) or _STATE_WORDS[execution.state]
+        if execution.steps is not None:
+            words = "was rejected" if execution.reason == Reason.REJECTED else _STATE_WORDS[execution.state]
         if execution.is_unsent and not execution.reason and len(executions) > 1:
             words = "waits for the node to connect before it starts"
         nodes.setdefault((words, more), []).append(execution.node)
-    return ", and ".join(f"{result} on {_list_nodes(found)}{more}" for (result, more), found in nodes.items())
+    return ", and ".join(f"{result}{_name_nodes(found)}{more}" for (result, more), found in nodes.items())
 
 
-def _list_nodes(nodes: Sequence[str]) -> str:
-    return f"{len(nodes)} nodes" if len(nodes) > _MAX_NAMED_NODES else join_with_and(nodes)
+def _name_nodes(nodes: Sequence[str]) -> str:
+    if not any(nodes):  # The run of a chain has none.
+        return ""
+    return f" on {f'{len(nodes)} nodes' if len(nodes) > _MAX_NAMED_NODES else join_with_and(nodes)}"
 
 
 def _explain_delay(first: Execution) -> str:
@@ -248,6 +252,8 @@ def explain_no_fire(
 
 def _describe_timing(job: Job, start: TimeNs, end: TimeNs, show: TimeFormatter) -> str:
     """Say when the job runs instead of in [start, end)."""
+    if job.first_step:
+        return f"The job has no schedule: it is the first step of the chain {job.chain}"
     if job.dependency is not None:
         return f"The job has no schedule: it runs after {describe_dependency(job.dependency)}"
     if job.starts_at is not None and end <= job.starts_at:

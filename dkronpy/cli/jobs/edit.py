@@ -8,7 +8,10 @@ from typing import TYPE_CHECKING, Any, Final
 from dkronpy.cli.jobs.apply.changes import format_diff, print_changes
 from dkronpy.cli.jobs.apply.command import InvalidJobError, check_job
 from dkronpy.cli.jobs.details import note_set
+from dkronpy.cli.jobs.edit_chain import edit_chain, write_chain
 from dkronpy.client import Conflict, Job, NotFound
+from dkronpy.client.short_form import HEAD_FIELDS, SHARED_FIELDS, ShortFormError, expand_job
+from dkronpy.console.chain_names import fetch_steps
 from dkronpy.console.context import CommandContext, CommandError, UsageError
 from dkronpy.console.files import refuse_repeats, refuse_unread_files
 from dkronpy.console.parser import CommandParser, add_pairs
@@ -16,6 +19,7 @@ from dkronpy.console.scripts import embed_script, read_script
 from dkronpy.console.terminal import format_time
 from dkronpy.console.unfinished_runs import note_disabled_by_changes
 from dkronpy.features.documents.files import get_editable_fields
+from dkronpy.util.plain_text import join_names
 
 if TYPE_CHECKING:
     from dkronpy.client import Applied
@@ -26,7 +30,10 @@ and close the file, the server checks the job. If it has errors, or if someone
 else has changed it in the meantime, the editor opens again and says so. An
 empty file cancels the edit.
 
-With options, no editor opens, and all other fields stay as they are."""
+With options, no editor opens, and all other fields stay as they are.
+
+A chain opens with its steps. An option that is not about the chain as a whole,
+such as --tag or --set retries=2, changes each of its steps."""
 _EDITOR_INSTRUCTIONS: Final = (
     "Save and close this file to change the job. If you leave it unchanged or empty, nothing happens.",
     "Fields that are not here have their defaults; docs/reference/job-fields.md lists them all.",
@@ -77,6 +84,9 @@ def edit_job(context: CommandContext, arguments: Namespace) -> None:
         _edit_by_options(context, job, etag, arguments)
         return
     remarks = (*_EDITOR_INSTRUCTIONS, _SHADOW_REMARK) if job.get("shadow") else _EDITOR_INSTRUCTIONS
+    if job.get("steps"):
+        edit_chain(context, job, remarks)
+        return
     with EditedFile(context, name, to_yaml(get_editable_fields(job))) as draft:
         while draft.edit(remarks):
             try:
@@ -106,6 +116,9 @@ def _edit_by_options(context: CommandContext, job: Job, etag: str, arguments: Na
     refuse_unread_files(set=arguments.set)
     refuse_repeats(set=arguments.set)
     try:
+        if job.get("steps") and (jobs := _apply_options_to_chain(context, job, arguments)):
+            write_chain(context, job, jobs)
+            return
         changed = _apply_options(job, arguments)
         _require_name(changed, job["name"])
         change = _write_job(context, changed, etag)
@@ -114,6 +127,22 @@ def _edit_by_options(context: CommandContext, job: Job, etag: str, arguments: Na
     except Conflict as error:
         raise CommandError(f"someone else has just changed job {job['name']}: try again") from error
     _print_change(context, job, change)
+
+
+def _apply_options_to_chain(context: CommandContext, chain: Job, arguments: Namespace) -> list[dict[str, Any]]:
+    """Return a chain and its steps with the changes, or nothing if the options leave the steps alone."""
+    name = chain["name"]
+    if (arguments.command, arguments.script) != (None, None):
+        raise UsageError(f"{name} is a chain, which has no command: edit one of {join_names(chain['steps'])}")
+    own = (*HEAD_FIELDS, "expected", "name")
+    for_chain = [each for each in arguments.set if each[0].partition(".")[0] in (*own, *SHARED_FIELDS)]
+    for_steps = [each for each in arguments.set if each[0].partition(".")[0] not in own]
+    if not (for_steps or arguments.tag):
+        return []
+    head = _apply_options(chain, Namespace(**vars(arguments) | {"set": for_chain, "tag": []}))
+    _require_name(head, name)
+    options = Namespace(**vars(arguments) | {"set": for_steps, "schedule": None})
+    return [head, *(_apply_options(step, options) for step in fetch_steps(context.client, name) if not step["retired"])]
 
 
 def _apply_options(job: Job, arguments: Namespace) -> dict[str, Any]:
@@ -167,7 +196,6 @@ def _print_change(context: CommandContext, job: Job, change: Applied) -> None:
 
 def _parse_job(name: str, text: str) -> dict[str, Any]:
     """Return the job in the user's text, with the script that it names. Raises InvalidJobError."""
-    from dkronpy.client.short_form import ShortFormError, expand_job
     from dkronpy.util.files.documents import parse_single_document
 
     try:

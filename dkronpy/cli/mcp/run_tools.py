@@ -110,7 +110,7 @@ class RunTools:
     def _find_executions(self, job: str, run: str) -> list[Execution]:
         """Return the executions of a run that have started, the most telling one last."""
         is_chain = bool(fetch_step_names(self._client, job))
-        if is_chain and run.endswith("-"):  # The id of a chain's own execution has no node.
+        if is_chain and run.count("-") == 1:  # The id of a chain's own execution has no node.
             run = run.partition("-")[0]
         if "-" in run:
             return [self._client.execution("" if is_chain else job, run, output=False)]

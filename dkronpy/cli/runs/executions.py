@@ -10,13 +10,11 @@ from itertools import islice, product
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.runs import files, logs, stats
-from dkronpy.client import NotFound
 from dkronpy.console.chain_names import fetch_step_names
 from dkronpy.console.context import CommandContext, CommandError, ExitCode
 from dkronpy.console.output import Column, Detail, Listing, format_cell, format_pairs, state_style
 from dkronpy.console.parser import CommandParser, add_count, add_flag, add_pairs, add_repeatable, add_time
 from dkronpy.console.terminal import format_elapsed, format_seconds, format_time
-from dkronpy.console.unfinished_runs import kill_unfinished
 
 if TYPE_CHECKING:
     from dkronpy.client import Execution
@@ -48,8 +46,6 @@ def add_commands(commands: CommandParser) -> None:
             "job", metavar="JOB", nargs="?", default="", help="needed if the ID occurs in several jobs"
         )
         command.add_argument("id", metavar="ID", help="the id that `dkron execution list` shows, or an external id")
-        if name == "kill":
-            command.details = "The name of a job or chain in place of ID stands for all its unfinished executions."
         if name == "output":
             command.add_argument("--follow", "-f", action="store_true", help="continue until the execution ends")
 
@@ -233,7 +229,7 @@ def show_execution(context: CommandContext, arguments: Namespace) -> None:
 
 def show_output(context: CommandContext, arguments: Namespace) -> None:
     job, id = _resolve_execution(context, arguments)
-    if id.endswith("-") and fetch_step_names(context.client, job):  # The id of a chain's execution has no node.
+    if id.count("-") == 1 and fetch_step_names(context.client, job):  # The id of a chain's execution has no node.
         logs.print_chain_output(context, job, id, follow=arguments.follow)
     else:
         (logs.follow_output if arguments.follow else logs.print_output)(context, job, id)
@@ -260,12 +256,5 @@ def tail_executions(context: CommandContext, arguments: Namespace) -> None:
 
 
 def kill_execution(context: CommandContext, arguments: Namespace) -> None:
-    try:
-        job, id = _resolve_execution(context, arguments)
-    except NotFound:
-        if not any(job["name"] == arguments.id for job in context.client.jobs({"q": arguments.id, "scripts": "false"})):
-            raise
-        kill_unfinished(context, arguments.id)
-    else:
-        execution = context.client.kill(job, id)
-        context.output.print_result(execution, f"Killing {execution['id']}.")
+    execution = context.client.kill(*_resolve_execution(context, arguments))
+    context.output.print_result(execution, f"Killing {execution['id']}.")

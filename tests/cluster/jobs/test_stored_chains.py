@@ -1,6 +1,7 @@
 """A chain from a file, through the command line and real processes."""
 
 import json
+import re
 
 import pytest
 import yaml
@@ -220,8 +221,8 @@ def test_a_rerun_withdraws_the_approval_that_a_later_step_waits_for(server, appl
 
 def test_the_advice_for_a_chain_that_owes_a_clean_up_works(server, apply, tmp_path):
     begin_payout(server, apply, tmp_path, "owing")
-    assert "dkron execution kill owing" in dkron(server, "job", "delete", "owing", code=1)
-    dkron(server, "execution", "kill", "owing")
+    assert "dkron job kill owing" in dkron(server, "job", "delete", "owing", code=1)
+    dkron(server, "job", "kill", "owing")
     await_outcome(server, "owing", "killed")
     assert (tmp_path / "ledger").read_text() == "closed\n"
     dkron(server, "job", "run", "owing")
@@ -261,6 +262,8 @@ def test_a_dry_run_does_not_hide_the_failed_night(server, apply, tmp_path):
     (tmp_path / "broken").touch()
     run_chain(server, "dry", code=5)
     assert dkron(server, "check", "dry", code=2).startswith("CRITICAL - dry: failed")
+    explained = read(server, "job", "explain", "dry", "--at", server.executions("dry")[0]["fire_time"])
+    assert "it failed (dry-check did not succeed)" in explained["explanation"]
     (tmp_path / "broken").unlink()
     run_chain(server, "dry", "--param", "DRY_RUN=true")
     rehearsal, night = dkron(server, "execution", "list", "--job", "dry").splitlines()[1:]
@@ -275,3 +278,18 @@ def test_the_jobs_after_a_chain_only_count_on_request(server, apply):
     apply("[{name: first, steps: [{name: a, command: date}]}, {name: second, depends_on: first, command: 'false'}]")
     assert run_chain(server, "first") == {"a": "success"}
     assert run_chain(server, "first", "--chain", code=5) == {"a": "success", "second": "failed"}
+
+
+def test_a_chain_is_edited_with_its_steps(server, apply, monkeypatch):
+    apply("{name: edited, steps: [{name: a, command: date}, {name: b, command: date, approval: admin}]}")
+    dkron(server, "job", "edit", "edited", "--schedule", "@daily", "--set", "retries=2", "--set", "owner=ops")
+    jobs = [server.get(f"/v1/jobs/{name}") for name in ("edited", "edited-a", "edited-b")]
+    assert [(job["retries"], job["owner"]) for job in jobs] == [(0, "ops"), (2, "ops"), (2, "ops")]
+    assert "it will run its 2 steps" in read(server, "job", "explain", "edited")["explanation"]
+    assert "edited-a" in dkron(server, "job", "edit", "edited", "--command", "id", code=2)
+    monkeypatch.setenv("VISUAL", "sed -i -e 's/name: a$/name: c/' -e '/approval/d'")
+    dkron(server, "job", "edit", "edited")
+    dkron(server, "job", "rename", "edited", "moved")
+    assert run_chain(server, "moved") == {"c": "success", "b": "success"}
+    tree = dkron(server, "job", "graph", "moved", "--format", "pretty")
+    assert re.findall(r"(?m)^\W*([\w-]+)", tree) == ["moved", "moved-c", "moved-b"]

@@ -213,7 +213,7 @@ def _send_jobs(
             with ProgressLine("checking jobs:" if dry_run else "checking and writing jobs:") as progress:
                 if len(jobs) >= _MIN_JOBS_FOR_PROGRESS:
                     progress.update(len(jobs))
-                rows = _apply(context, [job.value for job in jobs], dry_run=dry_run, **options, **pending_objects)
+                rows = apply_jobs(context, [job.value for job in jobs], dry_run=dry_run, **options, **pending_objects)
     except InvalidJobError as error:
         problems += locate_problems([(_OPTIONS_BY_FIELD.get(field, field), text) for field, text in error.errors], jobs)
     if problems:
@@ -222,7 +222,7 @@ def _send_jobs(
     return rows
 
 
-def _apply(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options: Any) -> list[Applied]:
+def apply_jobs(context: CommandContext, jobs: Sequence[Mapping[str, Any]], **options: Any) -> list[Applied]:
     """Raises InvalidJobError, or CommandError if the server is too old for the request."""
     try:
         return [*context.client.apply(jobs, **options)]
@@ -243,7 +243,7 @@ class InvalidJobError(Exception):
 def check_job(context: CommandContext, job: Mapping[str, Any], secrets: Sequence[str] = ()) -> Applied:
     """Validate a job on the server as if `secrets` existed, and return what would change. Raises InvalidJobError."""
     try:
-        return _apply(context, [job], dry_run=True, secrets=secrets)[0]
+        return apply_jobs(context, [job], dry_run=True, secrets=secrets)[0]
     except InvalidJobError as error:
         problems = [(JOB_INDEX_PATTERN.sub("", field), message) for field, message in error.errors]
         raise InvalidJobError(problems) from error

@@ -120,9 +120,11 @@ def test_defaults_keep_their_channels_and_can_be_removed(stored, client):
 def test_steps_become_a_chain(stored, apply):
     jobs = stored(CHAIN)
     first, second, third = (jobs.pop(f"etl-{name}") for name in ("extract", "load", "undo"))
-    assert not jobs
-    assert [(job["schedule"], len(job["parameters"]), job["same_node"]) for job in (first, second)] == [
+    head = jobs.pop("etl")
+    assert (head["steps"], jobs) == (["etl-extract", "etl-load", "etl-undo"], {})
+    assert [(job["schedule"], len(job["parameters"]), job["same_node"]) for job in (head, first, second)] == [
         ("@daily", 1, False),
+        ("", 1, False),
         ("", 1, True),
     ]
     assert second["depends_on"]["parents"] == [{"job": "etl-extract", "on": "success"}]
@@ -132,19 +134,28 @@ def test_steps_become_a_chain(stored, apply):
     assert ({row["action"] for row in json.loads(again.out)}, again.err) == ({"unchanged"}, "")
 
 
+def test_a_chain_has_up_to_200_steps(client, apply):
+    def line(count):
+        return "name: x\nsteps:\n" + "".join(f"- {{name: s{number}, command: date}}\n" for number in range(count))
+
+    assert mentions(apply(line(3000)).err, "line 2: steps: has 3000 steps")
+    assert apply(line(200), "--strict").code == 0
+    assert len(client.job("x")["steps"]) == 200
+
+
 def test_a_chain_is_renamed_as_a_whole(stored):
     stored(CHAIN)
     jobs = stored(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl"))
-    assert jobs.keys() == {"new-extract", "new-load", "new-undo"}
+    assert jobs.keys() == {"new", "new-extract", "new-load", "new-undo"}
 
 
 def test_a_step_is_renamed_from_its_whole_name(stored):
     stored(CHAIN)
     jobs = stored(CHAIN.replace("name: load", "name: store\n    renamed_from: etl-load"))
-    assert jobs.keys() == {"etl-extract", "etl-store", "etl-undo"}
+    assert jobs.keys() == {"etl", "etl-extract", "etl-store", "etl-undo"}
 
 
-def test_a_parent_that_is_named_like_a_step_is_no_former_step(client, apply):
+def test_a_parent_that_is_named_like_a_step_stays(client, apply):
     apply("name: etl-first\ncommand: x")
     chain = "name: etl\ndepends_on: etl-first\nsteps: [{name: second, command: y}]"
     assert [apply(chain, "--strict").code for _ in range(2)] == [0, 0]
@@ -156,25 +167,17 @@ def test_a_job_is_only_split_into_steps_if_one_of_them_takes_its_place(client, a
     assert apply(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl")).code == 2
     assert apply("name: etl\ndepends_on: etl\nsteps: [{name: after, command: x}]", "--strict", "--dry-run").code == 0
     assert apply(CHAIN.replace("name: extract", "name: extract\n    renamed_from: etl")).code == 0
-    assert [job["name"] for job in client.jobs()] == ["etl-extract", "etl-load", "etl-undo"]
+    assert [job["name"] for job in client.jobs()] == ["etl", "etl-extract", "etl-load", "etl-undo"]
     assert apply("name: etl\nrenamed_from: etl-load\nschedule: '@daily'\ncommand: x").code == 0
     assert [(job["name"], job["chain"]) for job in client.jobs()] == [("etl", "")]
 
 
 @pytest.mark.parametrize("removed", "abc")
-def test_a_removed_step_is_deleted_or_reported_if_an_earlier_release_stored_it(client, apply, removed):
+def test_a_removed_step_is_deleted(client, apply, removed):
     def chain(names):
         return json.dumps({"name": "x", "schedule": "@daily", "steps": [{"name": n, "command": n} for n in names]})
 
-    unrelated = [
-        {"name": "x-a", "schedule": "@daily"},
-        {"name": "x-b", "depends_on": "x-a"},
-        {"name": "x-c", "depends_on": "x-b"},
-    ]
-    apply(json.dumps([job | {"command": "x"} for job in unrelated]))
     shorter = chain("abc".replace(removed, ""))
-    assert f"x-{removed} is not among the steps" in apply(shorter, "--dry-run").err
-    assert apply(shorter, "--strict").code == 2
     assert [apply(text, "--strict").code for text in (chain("abc"), shorter)] == [0, 0]
     assert [job["name"] for job in client.deleted_jobs()] == [f"x-{removed}"]
 
@@ -201,7 +204,7 @@ def test_a_removed_step_is_deleted_or_reported_if_an_earlier_release_stored_it(c
         (CHAIN.replace("1h", "soon"), "line 11: etl-load: timeout: "),
         (CHAIN.replace("5m", "soon"), "line 3: etl-extract: timeout: "),
         (CHAIN.replace("on: failure", "on: fail"), "line 14: etl-undo: depends_on"),
-        (CHAIN.replace("timeout: 1h", "schedule: '@daily'"), "line 11: schedule: only the first step"),
+        (CHAIN.replace("timeout: 1h", "schedule: '@daily'"), "line 11: schedule: a step has none of its own"),
         (CHAIN.replace("timeout: 5m", "command: x"), "line 3: command: can't be combined with steps"),
         (CHAIN.replace("command: echo 1", "depends_on: x"), "line 8: depends_on: the chain already says"),
         (CHAIN.replace("name: undo", "name: load"), "line 12: etl-load: is also in…line 9"),
