@@ -218,7 +218,7 @@ def split_off_head(first: Mapping[str, Any], steps: Sequence[str]) -> tuple[Fiel
 def _has_written_steps(job: Mapping[str, Any]) -> bool:
     """In the long form, `steps` are the names of jobs. A job that takes the place of a chain has none."""
     steps = job.get("steps")
-    if isinstance(steps, list) and all(isinstance(step, str) for step in cast("list[Any]", steps)):
+    if isinstance(steps, list) and all(isinstance(step, str) and " " not in step for step in cast("list[Any]", steps)):
         return not (steps or "executor" in job or any(map(job.get, WORK_OPTIONS)))
     return "steps" in job
 

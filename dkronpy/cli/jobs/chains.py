@@ -29,9 +29,6 @@ def describe_chain(context: CommandContext, chain: Job) -> Iterator[Detail]:
     yield Detail("Steps", "\n".join(lines))
     if retired := [job["name"] for job in steps if job.get("retired")]:
         yield Detail("Retired steps", f"{join_names(retired)}: deleted when the open runs have ended")
-    if unfinished := chain.get("unfinished_steps"):
-        problem = f"it was stopped after {join_names(unfinished)}, so runs get the version before it: apply again"
-        yield Detail("Unfinished apply", problem, "yellow")
     yield from describe_run(fetch_newest_run(context, chain["name"]), chain["name"], "Newest run")
 
 

@@ -9,6 +9,7 @@ from dkronpy.console.context import CommandContext
 from dkronpy.console.job_words import describe_idle_state
 from dkronpy.console.output import Detail, format_pairs, state_style
 from dkronpy.console.terminal import format_blackout, format_escalation, format_moment, format_seconds
+from dkronpy.util.plain_text import join_names, pluralize
 
 if TYPE_CHECKING:
     from dkronpy.client import Job, Placement, Silence
@@ -137,6 +138,10 @@ def _describe_schedule(job: Job) -> Iterator[Detail]:
     yield Detail("Blackouts", "\n".join(map(format_blackout, job.get("blackouts", ()))))
     depends_on = job.get("depends_on") or {}
     window = f" within {depends_on['window']}" if depends_on.get("require") == "all" and not job.get("chain") else ""
+    yield Detail("Chain of", pluralize(len(steps), "step") if (steps := job.get("steps")) else "")
+    if unfinished := job.get("unfinished_steps"):
+        problem = f"it was stopped after {join_names(unfinished)}, so runs get the version before it: apply again"
+        yield Detail("Unfinished apply", problem, "yellow")
     yield Detail("First step of" if job.get("first_step") else "Step of", job.get("chain", ""))
     yield Detail("Condition", "" if job.get("on", "success") == "success" else job["on"])
     yield Detail("Undoes", ", ".join(job.get("undoes", ())))

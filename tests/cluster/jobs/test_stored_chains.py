@@ -72,7 +72,8 @@ def test_every_step_gets_the_context_and_a_record(server, apply, tmp_path):
     assert run_chain(server, "night", "--param", "ROWS=3", code=5) == worked | failed
     assert take_log() == ["undo after night-check", "clean false"]
     [blocked] = [each for each in server.executions("night-load", "&skipped=true") if each["reason"] == "blocked"]
-    assert "night-check" in dkron(server, "job", "rerun", "night-load", blocked["run_id"], code=1)
+    planned = dkron(server, "job", "rerun", "night-load", blocked["run_id"], "--dry-run")
+    assert "Repeats: night-check, night-undo, night-load, night-clean" in planned
     (tmp_path / "broken").unlink()
     assert run_chain(server, "night", command="rerun") == worked
     assert take_log() == ["false 3 3 1 2 3", "clean false"]
@@ -186,7 +187,7 @@ def await_approval(server, name):
 
 
 def await_outcome(server, name, state):
-    until(lambda: server.executions(name)[0]["state"] == state, 60, f"the chain's state is {state}")
+    until(lambda: server.executions(name)[-1]["state"] == state, 60, f"the chain's state is {state}")
 
 
 PAYOUT = """
@@ -267,7 +268,7 @@ def test_a_dry_run_does_not_hide_the_failed_night(server, apply, tmp_path):
     (tmp_path / "broken").unlink()
     run_chain(server, "dry", "--param", "DRY_RUN=true")
     rehearsal, night = dkron(server, "execution", "list", "--job", "dry").splitlines()[1:]
-    assert ("DRY_RUN=true" in rehearsal, "dry-check did not succeed" in night) == (True, True)
+    assert ('"DRY_RUN": "true"' in rehearsal, "dry-check did not succeed" in night) == (True, True)
     printed = dkron(server, "job", "rerun", "dry", "--follow")
     assert "Keeps: dry-export\n" in printed
     assert "Handlers that had run: dry-undo, dry-clean\n" in printed

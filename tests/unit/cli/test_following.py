@@ -165,7 +165,7 @@ def test_logs_are_found_behind_a_long_queue(dkron: Dkron, server: FakeServer) ->
     server.on("GET", RUNS, lambda request: run if "cursor" in request.query else first_page)
     writes(server, "5-1-n1", "one\n")
     assert dkron("job", "logs", "a").out == "one\n"
-    assert {"skipped", "missed"}.isdisjoint(server.requests[0].query["status"].split(","))
+    assert {"skipped", "missed"}.isdisjoint(server.requests[1].query["status"].split(","))
 
 
 def test_logs_wait_for_the_first_run_only_if_they_follow(dkron: Dkron, server: FakeServer) -> None:

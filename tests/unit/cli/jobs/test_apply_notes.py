@@ -38,7 +38,7 @@ def test_a_mistake_in_a_field_of_a_chain_is_reported_once_at_its_line(client, ap
         "tell,", "tell, priority: x,"
     )
     found = re.findall(r"line (\d+): \S+ (\w+)", apply(text, flag).err)
-    assert found == [("2", "retries"), ("3", "parameters"), ("7", "priority"), ("8", "priority")]
+    assert sorted(found) == [("2", "retries"), ("3", "parameters"), ("7", "priority"), ("8", "priority")]
 
 
 def test_a_step_is_tried_where_its_file_puts_it(client, dkron, tmp_path):

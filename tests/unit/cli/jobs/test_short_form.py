@@ -164,7 +164,7 @@ def test_a_parent_that_is_named_like_a_step_stays(client, apply):
 def test_a_job_is_only_split_into_steps_if_one_of_them_takes_its_place(client, apply):
     apply("name: etl\nschedule: '@daily'\ncommand: x")
     assert (apply(CHAIN).code, len(client.jobs())) == (2, 1)
-    assert apply(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl")).code == 2
+    assert "new\trenamed" in apply(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl"), "--dry-run").out
     assert apply("name: etl\ndepends_on: etl\nsteps: [{name: after, command: x}]", "--strict", "--dry-run").code == 0
     assert apply(CHAIN.replace("name: extract", "name: extract\n    renamed_from: etl")).code == 0
     assert [job["name"] for job in client.jobs()] == ["etl", "etl-extract", "etl-load", "etl-undo"]
