@@ -158,6 +158,7 @@ def test_a_backfill_knows_that_a_later_step_has_failed(server, apply, tmp_path):
         times = {"from": "2020-01-01T00:00:00", "to": "2020-01-01T12:00:00", "policy": "failed"}
         return server.call("POST", "/v1/jobs/past/backfill", times | options).json["left_out"]
 
+    until(lambda: not backfill(dry_run=True), 60, "the leader has adopted the chain")
     backfill()
     until(lambda: any(each["state"] == "failed" for each in server.executions("past")), 60, "the chain has failed")
     assert backfill(dry_run=True) == {}
