@@ -273,6 +273,16 @@ class Run:
         ]
         return sorted((*own, *(() if self.origin is None else self.origin.kept)), key=lambda result: result.node)
 
+    def list_touched_nodes(self) -> list[str]:
+        """Return the nodes on which it may have done anything, or on which a success that it keeps has."""
+        own = (
+            each.node
+            for each in self.executions.values()
+            if each.state.may_have_run and (each.started or each.was_sent or each.success)
+        )
+        kept = (result.node for result in (self.origin.kept if self.origin else ()) if result.success)
+        return sorted({*own, *kept} - {""})
+
     def was_retried(self, execution: Execution) -> bool:
         """Return whether a later attempt replaces the execution."""
         replaced = execution.attempt + 1, execution.node

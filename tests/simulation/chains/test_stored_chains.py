@@ -10,6 +10,7 @@ from dkronpy.core.model.dependency import Dependency, Parent, ParentOutcome, Req
 from dkronpy.core.model.job import ApprovalPolicy, Concurrency, Job
 from dkronpy.core.model.parameter import Parameter
 from dkronpy.core.model.records import ApprovalAnswer
+from dkronpy.core.model.rollout import Rollout
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
 from dkronpy.core.planner.run import Run
 from dkronpy.core.values.differences import json_size
@@ -275,6 +276,15 @@ def test_same_node_goes_on_where_the_parent_succeeded_but_the_step_after_it_does
     finish(world)
     assert [each.node for each in world.history.values() if each.job == "b"] == ["n1"]
     assert [world.outcomes(name) for name in ("b", "c", "clean")] == [["partially_failed"], ["blocked"], ["success"]]
+
+
+def test_a_handler_leaves_out_the_nodes_that_a_stopped_rollout_never_reached():
+    patch = step("patch", tags={}, rollout=Rollout(1, 1))
+    world = ChainWorld(patch, step("back", "patch", tags={}, same_node=True, on=StepCondition.FAILURE))
+    world.fail_rate = 1
+    world.trigger("etl")
+    finish(world)
+    assert [key.node for key in world.dispatched] == ["n1", "n1"]
 
 
 def test_a_scheduled_chain_that_has_begun_goes_on_after_a_long_pause():

@@ -182,7 +182,7 @@ class ChainRun:
 
     def _nodes_of(self, name: str) -> Sequence[str]:
         if name in self.runs:
-            return [result.node for result in self.runs[name].node_results()]
+            return self.runs[name].list_touched_nodes()
         shared = self.kept[name].chain.shared if name in self.kept else None
         return () if shared is None else shared.nodes
 

@@ -21,7 +21,7 @@ def hand_on(run: Run, job: Job, *, has_failed: bool) -> SharedContext:
     shared = first.shared or SharedContext(job.chain)
     results = run.node_results()
     failed = shared.failed or (job.name if has_failed else "")
-    passed = SharedContext(job.chain, nodes=tuple(each.node for each in results), failed=failed)
+    passed = SharedContext(job.chain, nodes=tuple(run.list_touched_nodes()), failed=failed)
     # A step that is meant to leave files may have filtered all of them out.
     names_files = any(RETURN_FILES_VARIABLE in text for text in job.executor_config.values())
     if names_files or any(each.archive for each in results):
