@@ -26,7 +26,7 @@ def has_mark(before: bytes, data: bytes) -> bool:
     return _MARK in data or _MARK in before[1 - len(_MARK) :] + data[: len(_MARK) - 1]
 
 
-class _Value:
+class _OpenValue:
     """The lines of a value so far, and what a further line of it looks like."""
 
     def __init__(self) -> None:
@@ -63,7 +63,7 @@ class AddedMasks:
     def __init__(self, before: bytes, on_first: Callable[[], None]) -> None:
         self._before = before[1 - len(_MARK) :]
         self._on_first = on_first
-        self._value: _Value | None = None
+        self._value: _OpenValue | None = None
         self._line = b""
         """The beginning of a line that belongs to the value, or may."""
         self._has_values = False
@@ -83,7 +83,7 @@ class AddedMasks:
             elif (start := (text := self._before + data).find(_MARK)) >= 0:
                 end = start + len(_MARK) - len(self._before)
                 parts += mask.feed(data[:end], last=True), b"***"
-                self._before, self._value, data = b"", _Value(), data[end:]
+                self._before, self._value, data = b"", _OpenValue(), data[end:]
             else:
                 parts.append(mask.feed(data))
                 self._before, data = text[1 - len(_MARK) :], b""
@@ -100,7 +100,7 @@ class AddedMasks:
                 self._end_value(value, mask)
         return shown
 
-    def _end_line(self, value: _Value, ending: bytes, mask: SecretMask) -> tuple[bytes, bytes]:
+    def _end_line(self, value: _OpenValue, ending: bytes, mask: SecretMask) -> tuple[bytes, bytes]:
         """Return what stands for the line if it belongs to the value, and the line itself if it doesn't."""
         line, self._line = self._line, b""
         if value.next_line is not None and (_MARK in line or not value.next_line.match(line)):
@@ -115,6 +115,6 @@ class AddedMasks:
             self._end_value(value, mask)
         return shown + ending, b""
 
-    def _end_value(self, value: _Value, mask: SecretMask) -> None:
+    def _end_value(self, value: _OpenValue, mask: SecretMask) -> None:
         self._value = None
         mask.add(b"\n".join(value.lines).strip().decode(errors="replace"))

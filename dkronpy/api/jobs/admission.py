@@ -78,7 +78,7 @@ class Rejection(NamedTuple):
 
 
 @dataclass(slots=True)
-class Admission:
+class AdmittedJobs:
     """What to write, or why not. Only of a backup may the `plans` be written although there are `errors`."""
 
     plans: dict[str, JobPlan] = field(default_factory=dict[str, JobPlan])
@@ -98,7 +98,7 @@ class Admission:
         return found if len(found) < MAX_ERRORS else [*found, ("", f"these are the first {MAX_ERRORS} problems")]
 
 
-def admit(documents: Sequence[object], door: Door) -> IncrementalWork[Admission]:
+def admit(documents: Sequence[object], door: Door) -> IncrementalWork[AdmittedJobs]:
     """Decide what to write for jobs as they came: decoded JSON objects, or the `Job` of one that was stored before."""
     given = len(documents)
     firsts: list[int] = []
@@ -167,7 +167,7 @@ def _name_of(document: object) -> str:
 
 class _Admitting:
     def __init__(self, documents: Sequence[object], door: Door) -> None:
-        self.result = Admission()
+        self.result = AdmittedJobs()
         self._door = door
         self._plans = self.result.plans
         self._mirror = None if door.visibility is None else door.visibility.mirror

@@ -22,7 +22,7 @@ from dkronpy.api.base.requests import decode_bulk, read_body
 from dkronpy.api.base.responses import FieldErrorSchema, encode
 from dkronpy.api.base.routing import ContextResource, route
 from dkronpy.api.jobs import apply_plan, validation
-from dkronpy.api.jobs.admission import FILE_FIELDS, Admission, order_in_batches
+from dkronpy.api.jobs.admission import FILE_FIELDS, AdmittedJobs, order_in_batches
 from dkronpy.api.jobs.apply_chains import note_new_version, refuse_together
 from dkronpy.api.jobs.apply_plan import ApplyAction, JobPlan
 from dkronpy.api.jobs.apply_writer import ApplyWriter, noting_errors
@@ -162,7 +162,7 @@ class ApplyRoutes(ContextResource, tag="jobs"):
         await response.write(b"]" if batches else b"[]")
         return response
 
-    async def _admit(self, request: Request, body: ApplyRequest) -> Admission:
+    async def _admit(self, request: Request, body: ApplyRequest) -> AdmittedJobs:
         permission = Permission.VIEW if body.dry_run else Permission.EDIT
         for name in body.secrets:
             check_secret_access(request, name, permission)

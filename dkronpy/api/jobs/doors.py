@@ -7,7 +7,7 @@ from aiohttp.web import Request
 from dkronpy.api.base.access import raise_refusals
 from dkronpy.api.base.context import ApiContext
 from dkronpy.api.base.unknown_names import JOB_RESPONSE_FIELDS
-from dkronpy.api.jobs.admission import Admission, Door, admit, admit_one
+from dkronpy.api.jobs.admission import AdmittedJobs, Door, admit, admit_one
 from dkronpy.api.jobs.apply_plan import JobPlan
 from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.auth.roles import Permission
@@ -29,7 +29,7 @@ def admit_allowed(document: object, door: Door, others: Sequence[object] = ()) -
     return plan
 
 
-async def admit_all(documents: Sequence[object], door: Door) -> Admission:
+async def admit_all(documents: Sequence[object], door: Door) -> AdmittedJobs:
     """Raises SpecError. The plans may still have `refusals`."""
     admission = await TimeSlicer().run(admit(documents, door))
     if admission.errors:

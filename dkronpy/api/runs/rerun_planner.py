@@ -23,7 +23,14 @@ from dkronpy.core.model.runs.node_results import NodeResult
 from dkronpy.core.model.trigger_requests import RerunSpec, TriggerSpec, to_trigger
 from dkronpy.core.planner.chains.graph import find_reachable, find_side_parents, find_steps
 from dkronpy.core.planner.run import Run
-from dkronpy.core.related_runs.reruns import NodeChoice, RerunError, RunSeries, build_rerun, choose_nodes, rerun_command
+from dkronpy.core.related_runs.reruns import (
+    ChosenNodes,
+    RerunError,
+    RunSeries,
+    build_rerun,
+    choose_nodes,
+    rerun_command,
+)
 from dkronpy.core.schedule.wording import job_time_formatter
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.util.plain_text import join_names
@@ -46,7 +53,7 @@ class RerunPlanner(ContextUser):
         if run.succeeded:
             self._check_repeatable(job, named, run, spec)
         names = spec.nodes if isinstance(spec.nodes, tuple) else ()
-        choice = NodeChoice()
+        choice = ChosenNodes()
         if names or not (spec.nodes == "all" or run.succeeded):
             unprepared = {node for parent in (run.origin.parents if run.origin else ()) for node in parent.left_out}
             results = [result for result in run.node_results() if result.node not in unprepared]

@@ -18,7 +18,7 @@ from dkronpy.core.model.job_state import JobState
 from dkronpy.core.model.records import Backfill, ConcurrencyGroup, ImportedRuns, TriggerRecord
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.model.runs.statistics import MAX_RECENT_OBSERVATIONS
-from dkronpy.core.planner.admission.control import Admission, AdmissionControl
+from dkronpy.core.planner.admission.control import AdmissionControl, AdmissionResult
 from dkronpy.core.planner.admission.fair_queue import FairQueue, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import Bottleneck, Load
 from dkronpy.core.planner.admission.shares import destination_of
@@ -194,7 +194,7 @@ class SchedulerState(JobDefinitions):
         nodes = ticket.execution.node if ticket.work is Work.RETRY else (*job.tags.items(), job.every_node)
         return Flow(rank, ticket.work, nodes)
 
-    def admit(self, job: Job, borrowed: Rank | None = None) -> Admission | Bottleneck:
+    def admit(self, job: Job, borrowed: Rank | None = None) -> AdmissionResult | Bottleneck:
         return self.admission.admit(job, self.nodes.candidates, self.rank(job), borrowed)
 
     def await_backlog(self, name: str) -> None:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from dkronpy.core.planner.admission.control import Admission
+from dkronpy.core.planner.admission.control import AdmissionResult
 from dkronpy.core.planner.admission.fair_queue import URGENT, Flow, Rank, Ticket, Work
 from dkronpy.core.planner.admission.load import NODE_QUEUE_NS, Bottleneck
 from dkronpy.core.planner.batch import MAX_TICKETS_PER_BATCH, Batch, Cost
@@ -64,7 +64,7 @@ def _serve(scheduler: SchedulerState, batch: Batch, fires: DueFires) -> Bottlene
             continue
         turns += 1
         since = queue.pop(flow, scheduler.now)
-        may_run = admission is Admission.ADMITTED
+        may_run = admission is AdmissionResult.ADMITTED
         if ticket.work is Work.FIRE:
             is_done = fires.decide(ticket, may_run=may_run)
         else:
@@ -84,14 +84,14 @@ def _is_passed_over(scheduler: SchedulerState, flow: Flow, ticket: Ticket) -> bo
     return job is not None and scheduler.nodes.candidates.for_job(job).limit > 1
 
 
-def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> Admission | Bottleneck:
+def _admit_ticket(scheduler: SchedulerState, ticket: Ticket, rank: Rank) -> AdmissionResult | Bottleneck:
     job = scheduler.known_job(ticket.job)
     if job is None:
-        return Admission.ADMITTED  # It was deleted, so nothing will run.
+        return AdmissionResult.ADMITTED  # It was deleted, so nothing will run.
     if ticket.work is not Work.RETRY:
         return scheduler.admit(job, rank)
     # A retry's run is in flight already. If its node is absent, it must count as dispatched, so that it can be lost.
     _job, _group, _attempt, node = ticket.execution
     return (
         node in scheduler.nodes.spools and scheduler.load.find_bottleneck([node], 1, rank.importance)
-    ) or Admission.ADMITTED
+    ) or AdmissionResult.ADMITTED

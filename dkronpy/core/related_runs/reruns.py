@@ -119,7 +119,7 @@ def _work_of(run: Run) -> tuple[TimeNs, frozenset[str]]:
 # ---- The nodes of a rerun.
 
 
-class NodeChoice(NamedTuple):
+class ChosenNodes(NamedTuple):
     """Without `nodes`, the job's tags pick them. `kept` are the results of other nodes that still count."""
 
     nodes: tuple[str, ...] = ()
@@ -127,11 +127,11 @@ class NodeChoice(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], matches: MatchingNodes) -> NodeChoice:
+def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], matches: MatchingNodes) -> ChosenNodes:
     """Choose the nodes with these `names`, or else those that failed. If the job runs on only some of the matching
     nodes, any can stand in for another, except with `same_node`. Raises RerunError."""
     if not names and not results:
-        return NodeChoice()
+        return ChosenNodes()
     if job.same_node and (strangers := sorted(set(names).difference(result.node for result in results))):
         raise RerunError("nodes", f"with same_node, the parent's nodes are used: leave out {join_names(strangers)}")
     has_count = node_count(job) is not None
@@ -158,7 +158,7 @@ def choose_nodes(job: Job, results: Sequence[NodeResult], names: Sequence[str], 
     if left_out:
         warnings.append(f"the run counts as failed until it has also succeeded on {join_names(left_out)}")
     kept = [result for result in results if result.success and result.node not in nodes]
-    return NodeChoice(tuple(sorted(nodes)), (*kept, *(NodeResult(node, False) for node in left_out)), tuple(warnings))
+    return ChosenNodes(tuple(sorted(nodes)), (*kept, *(NodeResult(node, False) for node in left_out)), tuple(warnings))
 
 
 # ---- The trigger of a rerun.

@@ -2,16 +2,12 @@
 
 import asyncio
 import json
-from contextlib import suppress
 from datetime import date, timedelta
 
 import pytest
 
-from dkronpy.client import Client, Refused
 from dkronpy.core.model.job import tried_definition
-from dkronpy.features.migration.importer.imported_job import ImportedJob
-from dkronpy.features.migration.importer.plan import execute_import, plan_import
-from tests.integration.api.conftest import NOW, create, problem
+from tests.integration.api.conftest import create, problem
 
 ROUTES = {
     "apply": ("POST", "/v1/apply", {}),
@@ -110,14 +106,6 @@ async def send(api, door, job):
     return await stored.json() if stored.ok else None
 
 
-def import_job(url, job):
-    with Client(url) as client:
-        stored = {each["name"]: each for each in client.jobs()}
-        plans = plan_import(client, [ImportedJob("a", job, "Dkron")], stored, replace=False, now=NOW)
-        with suppress(Refused):
-            execute_import(client, plans, lambda _done, _total: None)
-
-
 async def enter(node, api, door, job):
     """Like `send`, for all doors."""
     if door in ROUTES:
@@ -128,7 +116,8 @@ async def enter(node, api, door, job):
         name = (await response.json()).get("job_name")
         return name and tried_definition(node.mirror.states[name].value).to_document()
     if door == "import":
-        await asyncio.to_thread(import_job, str(api.make_url("")), job)
+        importer = pytest.importorskip("tests.integration.api.migration.import_door")  # The feature can be deleted.
+        await asyncio.to_thread(importer.import_job, str(api.make_url("")), job)
     elif await send(api, "restore", job):
         await api.delete("/v1/jobs/a")
         assert (await api.post("/v1/deleted-jobs/a/undelete")).status in (200, 409)

@@ -14,7 +14,7 @@ from dkronpy.core.model.runs.execution import ExecutionState, NodeFilter
 from dkronpy.core.values.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.chains.test_drawn_graphs import finish, rerun
-from tests.simulation.chains.test_stored_chains import step
+from tests.simulation.chains.test_stored_chains import head, step
 from tests.simulation.core.test_scheduling import run
 from tests.simulation.watched import Watched
 
@@ -165,6 +165,7 @@ def test_an_ephemeral_job_outlasts_a_success_on_some_nodes():
 
 def test_later_steps_keep_to_the_choice_also_after_one_for_other_machines():
     fleet = Fleet(step("a", tags=WEB), step("b", "a", tags={"role": "db"}), step("c", "b", tags=WEB))
+    fleet.put_chain(head())
     fleet.narrow("a", "n1", "n2", exempt=("b",))
     finish(fleet)
     assert [fleet.ran(name) for name in "abc"] == [["n1", "n2"], ["n5"], ["n1", "n2"]]

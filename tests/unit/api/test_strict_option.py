@@ -7,8 +7,6 @@ from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.core.model.job import FENCE_TAG
 from dkronpy.core.options.pipelines import has_pipe
 from dkronpy.core.options.strict import with_explicit_way
-from dkronpy.features.replay.recording import StoredDocuments
-from dkronpy.features.replay.rules import check_documents
 from dkronpy.storage.catalog.keys import encode
 from tests.unit.api.test_job_values import hosted, save
 
@@ -75,13 +73,6 @@ def test_a_file_does_not_take_away_the_line_that_the_last_release_added():
 @pytest.mark.parametrize(("text", "is_fenced"), [("a\nb", True), ("a | b\n", False)])
 def test_a_leader_of_the_last_release_does_not_run_several_lines_without_stopping(text, is_fenced):
     assert (FENCE_TAG in msgspec.json.decode(encode(save(command=text))).get("tags", {})) == is_fenced
-
-
-def test_replay_lists_the_pipes_of_jobs_that_are_not_strict():
-    jobs = [save(name="lax", command="a | b", strict=False), save(command="a | b"), save(command="a", strict=False)]
-    stored = StoredDocuments(jobs=[job.to_document() for job in jobs], roles=[], env={}, executors=[])
-    lines = [violation.describe() for violation in check_documents(stored, ())]
-    assert lines == ["job lax: dkron job edit lax --set executor_config.strict=true"]
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ MAX_WAITING_DEPENDENTS: Final = 10_000
 """How many runs of dependent jobs may wait to start, including those whose parents are still running."""
 
 
-class Admission(Enum):
+class AdmissionResult(Enum):
     ADMITTED = auto()
     OVER_SHARE = auto()
     """Too many runs of the job, of its host or of its dependents are unfinished. That may last for hours."""
@@ -31,16 +31,18 @@ class AdmissionControl:
         self._destinations = destinations
         self._waiting_dependents = waiting_dependents
 
-    def admit(self, job: Job, candidates: CandidateNodes, rank: Rank, borrowed: Rank | None) -> Admission | Bottleneck:
+    def admit(
+        self, job: Job, candidates: CandidateNodes, rank: Rank, borrowed: Rank | None
+    ) -> AdmissionResult | Bottleneck:
         """Return whether a new run of the job may start, or which part of the cluster has to catch up first. A
         `borrowed` rank gives the job headroom in those parts, but no larger share."""
         try:
             matches = candidates.for_job(job)
         except ValueError:  # The tags are invalid: see `find_nodes`.
-            return Admission.ADMITTED
+            return AdmissionResult.ADMITTED
         if bottleneck := self._load.find_bottleneck(matches.in_session, matches.limit, (borrowed or rank).importance):
             return bottleneck
-        return Admission.ADMITTED if self.has_share(job, rank.importance) else Admission.OVER_SHARE
+        return AdmissionResult.ADMITTED if self.has_share(job, rank.importance) else AdmissionResult.OVER_SHARE
 
     def has_share(self, job: Job, importance: int) -> bool:
         limit = MAX_RUNS_IN_FLIGHT + importance * RESERVED_RUNS

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from dkronpy.core.model.job import Edit, Job
 from dkronpy.core.model.job_state import AdoptionProgress, JobState
 from dkronpy.core.model.runs.statistics import RunStatistics
-from dkronpy.core.planner.admission.control import Admission
+from dkronpy.core.planner.admission.control import AdmissionResult
 from dkronpy.core.planner.admission.fair_queue import Ticket, Work
 from dkronpy.core.planner.batch import Batch, Cost
 from dkronpy.core.planner.definitions.former_steps import keep_former_steps
@@ -43,7 +43,7 @@ def adopt_edits(scheduler: SchedulerState, batch: Batch, now: TimeNs) -> None:
         ticket = Ticket(name, Work.BACKLOG, "late edit" if is_late else "edit")
         if not spans:
             _adopt(scheduler, batch, name, edits)
-        elif not is_late and scheduler.admit(spans[0].job) is Admission.ADMITTED:
+        elif not is_late and scheduler.admit(spans[0].job) is AdmissionResult.ADMITTED:
             catch_up(scheduler, batch, ticket, may_run=True)
         if name in scheduler.backlogs:
             scheduler.enqueue(ticket)
@@ -95,7 +95,9 @@ def _decide_portion(
         return False
     for decision, following in zip_longest(decisions, decisions[1:]):
         apply_decision(scheduler, batch, decision, now)
-        is_refused = following and following.reason is None and scheduler.admit(span.job) is not Admission.ADMITTED
+        is_refused = (
+            following and following.reason is None and scheduler.admit(span.job) is not AdmissionResult.ADMITTED
+        )
         if is_refused or (following and not batch.has_room(Cost.REQUEST)):  # A run on many nodes may fill the batch.
             position = decision.last or decision.fire
             break

@@ -179,7 +179,12 @@ class CandidateNodes:
         """Return the nodes for a job, or `only` some of them. Raises ValueError for an invalid count in its tags."""
         key: tuple[object, ...] = tuple(job.tags.items())
         if not key:
-            key = job.every_node, job.same_node, self._home is not None and self._home.keeps(job)
+            key = (
+                job.every_node,
+                job.runs_on_every_node,
+                job.same_node,
+                self._home is not None and self._home.keeps(job),
+            )
             key += (self._has_diallers and withholds_secrets(job),)
         if self._limited:
             config = job.executor_config

@@ -13,7 +13,7 @@ from dkronpy.core.model.runs.execution import (
     Trigger,
 )
 from dkronpy.core.model.runs.trial import is_trial_of
-from dkronpy.core.planner.admission.control import Admission
+from dkronpy.core.planner.admission.control import AdmissionResult
 from dkronpy.core.planner.admission.load import Bottleneck
 from dkronpy.core.planner.missing_nodes import (
     MAX_FIRES_AWAITING_NODE,
@@ -54,7 +54,7 @@ def needs_turn(scheduler: SchedulerState, job: Job) -> bool:
     """Return whether the job's queued run has to pass the fair queue. Concurrency groups limit their runs anyway."""
     if scheduler.queue.run_groups(job):
         return False
-    return scheduler.load.since > 0 or scheduler.admit(job) is not Admission.ADMITTED
+    return scheduler.load.since > 0 or scheduler.admit(job) is not AdmissionResult.ADMITTED
 
 
 def find_wait(scheduler: SchedulerState, job: Job, *, new: bool) -> WhyNot | None:

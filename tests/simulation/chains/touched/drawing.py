@@ -78,7 +78,7 @@ def _without_stray_parents(steps: list[Step]) -> Iterator[Step]:
 def write_file(version: Version, former_labels: dict[str, str], **chain_fields: Any) -> dict[str, Any]:
     steps = []
     for step in version:
-        fields: dict[str, Any] = {"name": step.label, "command": step.command, "on": step.on}
+        fields: dict[str, Any] = {"name": step.label, "command": step.command, "on": step.on, "strict": False}
         if step.after:
             fields["depends_on"] = [*step.after]
         if step.needs_approval:

@@ -8,6 +8,8 @@ from tests.simulation.chains.touched.story import Result
 from tests.simulation.chains.touched.users import without_threads
 from tests.support.virtual_time import on_virtual_clocks
 
+PLAIN = Part((), {"strict": False})
+"""The node then gets each command as it was written."""
 SERVICE = ("stop", "work", {"name": "start", "on": "always"})
 
 
@@ -31,7 +33,7 @@ class Operator:
     async def apply(self, *steps, others=(), options=None, **fields):
         listed = [{"name": each} if isinstance(each, str) else each for each in steps]
         file = {"name": "etl", **fields, "steps": [{"command": each["name"], **each} for each in listed]}
-        jobs = [job.fields for each in (file, *others) for job in expand_in_file(Part((), each))]
+        jobs = [job.fields for each in (file, *others) for job in expand_in_file(Part((), each), PLAIN)]
         return {row["name"]: row for row in await self.post("/v1/apply", {"jobs": jobs, **(options or {})})}
 
     async def run(self, seconds, name="etl", **body):

@@ -18,6 +18,7 @@ COMMAND = {"docker": "command", "kubernetes": "command", "ecs": "overrides"}
 
 def job(executor, command, **options):
     config = {**LEAST[executor], COMMAND[executor]: command, **options}
+    config |= {"strict": False} if options.get("shell") else {}  # A strict text gets more code around it.
     data = {"name": "a", "schedule": "@daily", "executor": executor, "executor_config": config}
     return valid_job(data)
 
