@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.client.short_form import Part, expand_in_file
 from tests.support.processes import HOST, Agent, Witness, fire_second
 from tests.support.waiting import assert_soon, until
 
@@ -104,6 +105,29 @@ def test_a_standby_repeats_a_rename_and_keeps_its_own_history(pair: Pair, witnes
     assert (east.executions("report"), east.get("/v1/jobs/summary")["success_count"]) == ([], 1)
     stop_jobs(east, west, "tick")
     assert tally(witness, "tick") == (set(), set())
+
+
+def test_a_standby_that_takes_over_runs_the_newest_version_of_a_chain(pair: Pair, witness: Witness) -> None:
+    east, west = pair
+
+    def apply(**commands: str) -> None:
+        steps = [{"name": name, "command": command} for name, command in commands.items()]
+        jobs = expand_in_file(Part((), {"name": "etl", "schedule": "@yearly", "steps": steps}))
+        assert east.call("POST", "/v1/apply", {"jobs": [job.fields for job in jobs]}).status == 200
+
+    apply(a=witness.note("step old"), b=witness.note("step b"))
+    west.start()
+    until(lambda: "etl" in names(west), 60, "the chain is copied")
+    apply(a=witness.note("step new"), c="false")
+    until(lambda: names(west) == {"tick", "etl", "etl-a", "etl-c"}, 60, "its new version is copied")
+    west.post("/v1/standby/promote")
+    assert west.ended("etl", west.run("etl"))["state"] == "failed"
+    assert [line.split()[1] for line in witness.lines() if line.startswith("step")] == ["new"]
+    assert_soon(lambda: broken(west) == {"etl-c": None}, 60, "the failure is listed once")
+    assert west.call("POST", "/v1/jobs/etl/acknowledgement", {"name": "bob"}).status == 201
+    assert broken(west) == {"etl-c": "bob"}
+    overview = west.get("/v1/overview")
+    assert (overview["jobs"]["failing"], overview["jobs"]["in_outage"], overview["day"]["failed"]) == (1, 1, 1)
 
 
 def test_a_planned_switch_and_the_way_back_miss_and_double_nothing(pair: Pair, witness: Witness) -> None:

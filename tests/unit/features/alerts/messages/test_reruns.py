@@ -1,5 +1,6 @@
 """What messages say about reruns."""
 
+from dkronpy.core.model.runs.chain_record import ChainRecord
 from dkronpy.core.model.runs.execution import ChainContext, Execution, ExecutionState, Trigger, TriggerOrigin
 from tests.support.features.notifying import DAY, DUE, NOW, World, failed
 
@@ -40,3 +41,14 @@ async def test_a_message_does_not_offer_to_repeat_a_try_instead_of_the_failed_ni
     assert "dkron job rerun x\n" in await world.text(failed("x"), url="")
     assert "?dialog=rerun\n" in await world.text(failed("x"))
     assert f"dkron job rerun x {DUE}" in await world.text(failed("x", by_hand=True), url="")
+
+
+async def test_a_message_about_a_chain_names_no_node_and_leads_to_its_run() -> None:
+    world = World()
+    world.job("x")
+    run = Execution("x", DUE, 1, "", ExecutionState.FAILED, fire=DUE, error="x-load did not run", steps=ChainRecord(()))
+    await world.history.write([run], [])
+    said = await world.text(failed("x"))
+    assert said.splitlines()[0] == "x failed: x-load did not run"
+    assert f"/jobs/x/runs/{DUE}" in said
+    assert f"dkron job rerun x {DUE}" in await world.text(failed("x"), url="")
