@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.client.short_form import Part, expand_in_file
 from dkronpy.core.model.nodes.member import Member
 from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.values.times import format_rfc3339, parse_rfc3339
@@ -342,3 +343,14 @@ async def test_a_team_does_not_learn_of_the_dependents_of_others(signed_in: Sign
             ) as response:
                 text = await response.text()
             assert ("payroll" in text, "One of its dependents" in text) == (is_named, not is_named), path
+
+
+async def test_a_chain_is_not_cut_over_while_its_steps_would_not_run(signed_in: SignedIn) -> None:
+    chain = {"name": "etl", "schedule": "@daily", "shadow": True, "steps": [{"name": "a", "command": "true"}]}
+    admin = signed_in.admin
+    await (await admin.post("/v1/apply", json={"jobs": [job.fields for job in expand_in_file(Part((), chain))]})).read()
+    assert (await admin.put("/v1/jobs/etl/counterpart", json=COUNTERPART)).status == 204
+    refusal = await admin.post("/v1/jobs/etl/take", json={"by_hand": True})
+    assert "dkron job edit etl-a --set shadow=false" in await refusal.text()
+    assert (await admin.patch("/v1/jobs/etl-a", json={"shadow": False})).status == 200
+    assert (await admin.post("/v1/jobs/etl/take", json={"by_hand": True})).ok
