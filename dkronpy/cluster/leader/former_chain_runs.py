@@ -27,6 +27,7 @@ from dkronpy.core.planner.chains.chain_run import begin_record
 from dkronpy.core.planner.chains.parent_runs import as_parent_step, fit_into_record
 from dkronpy.core.planner.run import Run, group_by_run
 from dkronpy.core.planner.starting.chain_triggers import as_chain_trigger
+from dkronpy.core.related_runs.former_runs import build_former_run
 from dkronpy.core.values.units import TimeNs
 from dkronpy.storage.catalog.job_names import state_of
 from dkronpy.storage.catalog.keys import encode
@@ -99,6 +100,20 @@ async def convert_runs(mirror: Mirror, history: History, head: Job, now: TimeNs)
         if (record := run.steps) is not None and not run.state.is_final and run.run_id not in found:
             commits.append([_put_run(mirror, replace(run, steps=replace(record, stop=Reason.UNKNOWN_OUTCOME)))])
     return commits
+
+
+async def read_last_run(mirror: Mirror, history: History, head: Job) -> Execution | None:
+    """Return the newest run of a chain that has ended and has no record, unless the chain has runs of its own."""
+    await history.catch_up()
+    if mirror.executions.get(head.name) or (await history.query(ExecutionQuery(job=head.name), limit=1)).executions:
+        return None
+    first = head.steps[0]
+    runs = map(Run, group_by_run((await history.query(ExecutionQuery(job=first))).executions))
+    if (last := next((run for run in runs if run.may_have_run), None)) is None:
+        return None
+    night = _OpenRun(last.first.chain, {first: last.run_id})
+    ended = {name: run for name in head.steps if (run := await _read_ended(history, head, name, night))}
+    return build_former_run(head, last.first, ended)
 
 
 def _is_between_steps(trigger: TriggerRecord) -> bool:

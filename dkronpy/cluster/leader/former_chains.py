@@ -3,7 +3,7 @@
 The leader does this before it loads its state, so no fire is decided meanwhile. Each part can be repeated."""
 
 import logging
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import batched, count
 from typing import Final
 
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.client.short_form import HEAD_FIELDS, SHARED_FIELDS
 from dkronpy.cluster.election.claims import LeadershipLostError
-from dkronpy.cluster.leader.former_chain_runs import convert_runs, forget_progress
+from dkronpy.cluster.leader.former_chain_runs import convert_runs, forget_progress, read_last_run
 from dkronpy.cluster.leader.resources import LeaderResources
 from dkronpy.cluster.leader.retry import retry
 from dkronpy.core.model.chain_version import build_version
@@ -21,6 +21,7 @@ from dkronpy.core.model.records import Epoch, TriggerRecord
 from dkronpy.core.model.runs.execution import Trigger
 from dkronpy.core.model.runs.statistics import RunStatistics
 from dkronpy.core.planner.chains.graph import find_reachable
+from dkronpy.core.planner.results.counters import count_execution
 from dkronpy.core.planner.state.rename import Rename
 from dkronpy.core.planner.timing.backlog import first_fire_between
 from dkronpy.core.planner.timing.fires import schedule_env
@@ -29,7 +30,16 @@ from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.catalog.tables import Versioned
 from dkronpy.storage.catalog.writing import guard_unchanged
 from dkronpy.storage.history.contract import HistoryError
-from dkronpy.storage.store.contract import Delete, Guard, Operation, Put, StoreConflictError, StoreError
+from dkronpy.storage.store.contract import (
+    MAX_BACKGROUND_REQUESTS,
+    Delete,
+    Guard,
+    Operation,
+    Put,
+    StoreConflictError,
+    StoreError,
+)
+from dkronpy.util.tasks import run_for_each
 
 log = logging.getLogger(__name__)
 
@@ -95,10 +105,27 @@ class _Converter:
         for head in heads:
             for operations in await convert_runs(mirror, self._resources.history, head, self._resources.now()):
                 await self._commit(operations)
+        try:
+            await run_for_each(heads, self._record_last_run, MAX_BACKGROUND_REQUESTS)
+        except HistoryError as error:  # The fires must not wait for this.
+            log.warning("chains will show no last run until their next one: %s", error)
         done = Put(self._keys.cursor(), encode(replace(mirror.cursor.value, chains_converted=True)))
         cleanup = [done, *forget_progress(mirror, heads)]
         for operations in batched(cleanup, _MAX_CLEANUP_OPERATIONS, strict=False):
             await self._commit(operations)
+
+    async def _record_last_run(self, head: Job) -> None:
+        """The run then counts for the chain's status, checks and reruns."""
+        history = self._resources.history
+        if (run := await read_last_run(self._mirror, history, head)) is None:
+            return
+        state = state_of(self._mirror, head.name)
+        status = JobStatus.SUCCESS if run.success else JobStatus.FAILED
+        state = replace(
+            count_execution(state, run, (0, 0)), status=status, status_run_id=run.run_id, status_time=run.chain_time
+        )
+        await history.write([run], ())
+        await self._commit([Put(self._keys.state(head.name), encode(state))])
 
     async def _add_head(self, first: Job) -> None:
         mirror, keys = self._mirror, self._keys
@@ -120,26 +147,15 @@ class _Converter:
         step = replace(first, **{field: getattr(_NO_JOB, field) for field in HEAD_FIELDS}, empty_concurrency=False)
         left = replace(state, **{field: getattr(JobState(), field) for field in _TIMING_STATE})
         operations, guards = self._edit(replace(step, chain=name, pruned=False), left)
-        operations += [Put(keys.job(name), encode(head)), *self._hand_over_fires(first, head, state, steps)]
+        operations += [Put(keys.job(name), encode(head)), *self._hand_over_fires(first, head, state)]
         if (backfill := mirror.backfills.get(first.name)) is not None:
             operations += [Delete(keys.backfill(first.name)), Put(keys.backfill(name), encode(backfill.value))]
         await self._commit(operations, [*guards, Guard(keys.job(name), 0)])
         log.info("the chain is a job now, which has the schedule of %s", first.name, extra={"job": name})
 
-    def _hand_over_fires(self, first: Job, head: Job, state: JobState, steps: Iterable[Job]) -> Iterator[Put]:
-        states = [state_of(self._mirror, step.name) for step in steps]
-        errors = [
-            each.last_error or 0 for each in states if each.status not in (JobStatus.UNTRIGGERED, JobStatus.SUCCESS)
-        ]
-        state = JobState(
-            **{field: getattr(state, field) for field in _TIMING_STATE},
-            status=JobStatus.FAILED if errors else state.status,
-            status_run_id=state.status_run_id,
-            status_time=state.status_time,
-            last_success=min((each.last_success for each in states if each.last_success), default=None),
-            last_error=max(errors, default=0) or None,
-            figures=RunStatistics(origin=self._resources.now()),
-        )
+    def _hand_over_fires(self, first: Job, head: Job, state: JobState) -> Iterator[Put]:
+        timing = {field: getattr(state, field) for field in _TIMING_STATE}
+        state = JobState(**timing, figures=RunStatistics(origin=self._resources.now()))
         # Fires of the same time are decided in the order of their names, and the last leader may have stopped there.
         if (stored := self._mirror.cursor) is not None:
             time, until = stored.value.time, stored.value.decided_until

@@ -249,10 +249,11 @@ def test_after_switches_both_clusters_equal_one_that_never_switched(minutes: Col
 def test_each_kind_of_record_is_copied_or_known_to_stay() -> None:
     """Whoever adds a kind has to decide this, and to name it in docs/reference/standby.md."""
     keys = Keys("dkron", FEATURE_KINDS)
-    of_runs = "runs runparts formersteps answers kills tombstones trash oldedits clears hostreports imported receipts comparisons"
+    of_runs = "runs answers kills tombstones trash oldedits clears hostreports imported receipts comparisons"
     of_nodes = (
         "drains limits roster absences executors growth sources files takeover alarms leader lease cursor standby"
     )
+    of_runs += " runparts formersteps"
     of_people = "home authority enrolments tokens sessions people notifications activity edits"
     assert keys.kinds.keys() - replicated_kinds(keys) == {*f"{of_runs} {of_nodes} {of_people}".split()}
 

@@ -164,6 +164,19 @@ class ChainRun:
             parents.append(self._results.get(step.job) or ParentRun(step.job, 0, status=step.status))
         return parents
 
+    def list_passed_by(self, position: int) -> list[str]:
+        """If the run begins at this step, return the earlier ones that have not succeeded with its values."""
+        step, env = self.steps[position], self.head.env
+        if step.on or any(self.steps[each].job in self.runs for each in step.after):
+            return []
+        earlier = (self.steps[each].job for each in sorted(find_earlier_steps(self.steps, position)))
+        return [
+            name
+            for name in earlier
+            if name not in self.kept
+            or any(env.get(key, value) != value for key, value in self.kept[name].parameters.items())
+        ]
+
     def ready_at(self, position: int) -> TimeNs:
         """Return when the last of the steps has ended that a step follows."""
         runs = (self.runs.get(self.steps[each].job) for each in self.steps[position].after)

@@ -102,8 +102,8 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
     elif job.handover is not None and job.handover.would_overlap and decision.trigger is Trigger.SCHEDULE:
         detail = "the job was given back, and this late run could have overlapped with the old scheduler's next one"
         _skip(scheduler, batch, template, WhyNot(Reason.OVERLAP, detail))
-    elif job.approval is not None:
-        _ask_for_approval(scheduler, batch, job, template, job.approval)
+    elif (job.approval or job.chain) and (needed := _list_approvals(scheduler, job, template)):
+        _ask_for_approval(scheduler, batch, job, template, needed)
     elif job.handover is not None and job.handover.elsewhere:
         _start_during_cutover(scheduler, batch, job, template, job.handover.elsewhere, refusal)
     elif refusal is not None:
@@ -112,16 +112,25 @@ def apply_decision(scheduler: SchedulerState, batch: Batch, decision: Decision, 
         _start_or_queue(scheduler, batch, job, template, now)
 
 
+def _list_approvals(scheduler: SchedulerState, job: Job, run: Execution) -> list[ApprovalPolicy]:
+    """A pinned step may name another role than it does now, and a run that begins at a step passes no approval by."""
+    chain = scheduler.chain_runs.of_step(run)
+    passed_by = () if chain is None else chain.list_passed_by(chain.positions[job.name])
+    others = map(scheduler.known_job, (*((job.name,) if job.approval else ()), *passed_by))
+    return [each.approval for each in (job, *others) if each is not None and each.approval is not None]
+
+
 def _ask_for_approval(
-    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, needed: ApprovalPolicy
+    scheduler: SchedulerState, batch: Batch, job: Job, template: Execution, needed: Sequence[ApprovalPolicy]
 ) -> None:
     waiting = len(scheduler.queue.unapproved.get(job.name, ()))
     if waiting >= job.queue_limit and not template.is_for_past:
         _skip(scheduler, batch, template, WhyNot(Reason.QUEUE_FULL, f"{waiting} runs wait for approval"))
         return
-    live = (scheduler.known_job(job.name) or job).approval or needed  # A pinned step may name another role.
-    run = replace(template, approval=RunApproval(job.revision, roles=tuple(dict.fromkeys((needed.role, live.role)))))
-    run = WhyNot(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=scheduler.now + needed.timeout)
+    run = replace(
+        template, approval=RunApproval(job.revision, roles=tuple(dict.fromkeys(each.role for each in needed)))
+    )
+    run = WhyNot(Reason.APPROVAL).apply_to(run, ExecutionState.QUEUED, not_before=scheduler.now + needed[0].timeout)
     add_run(scheduler, batch, [run])
     scheduler.observer.on_awaiting_approval(run)
 

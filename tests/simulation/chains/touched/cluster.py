@@ -170,14 +170,14 @@ class Cluster:
         self._history = MemoryHistory()
 
     def _note_commit(self, _guards: Sequence[Guard], operations: Sequence[Operation]) -> None:
-        if any(each.key.startswith(self._api.keys.job("")) for each in operations):
+        if any(each.key.startswith(self.api.keys.job("")) for each in operations):
             self.on_job_commit()
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         parts = {"store": self._store, "history": self._history}
-        async with api_node(self._directory, **parts, renames=False, allow_unauthenticated=True) as self._api:
-            self._http = web.AppRunner(self._api.app, access_log=None, handler_cancellation=True)
+        async with api_node(self._directory, **parts, renames=False, allow_unauthenticated=True) as self.api:
+            self._http = web.AppRunner(self.api.app, access_log=None, handler_cancellation=True)
             await self._http.setup()
             async with asyncio.TaskGroup() as self._tasks:
                 self._leader = self._tasks.create_task(self._lead(0))
@@ -208,7 +208,7 @@ class Cluster:
 
     async def _lead(self, delay: float) -> None:
         await asyncio.sleep(delay)
-        api = self._api
+        api = self.api
         resources = LeaderResources(
             store=api.store,
             keys=api.keys,
@@ -236,7 +236,7 @@ class Cluster:
 
     async def back_up(self) -> None:
         with BackupWriter(self._directory / "backup") as writer:
-            parts = self._store, self._history, self._api.keys
+            parts = self._store, self._history, self.api.keys
             await take_backup(*parts, writer.write, backend="memory", now=time.time_ns(), progress=lambda _: None)
             writer.finish()
 
@@ -246,6 +246,6 @@ class Cluster:
         self._use_empty_disk()
         await self._store.open()
         await self._history.open()
-        parts = self._directory / "backup", self._store, self._history, self._api.keys
+        parts = self._directory / "backup", self._store, self._history, self.api.keys
         await restore(*parts, overwrite=False, progress=lambda _: None, unknown_until=time.time_ns())
         await self._store.close()

@@ -156,6 +156,7 @@ class _Walk:
         self.results: Results = {}
         """Of the steps that ran or were kept."""
         self._try = attempt
+        self._version = version
         self._earlier = earlier
         self._ran: dict[str, Entry] = {}
         self._repeated: set[str] = set()
@@ -211,7 +212,8 @@ class _Walk:
                 yield Law.BY_HAND, f"{step.label} ran, but doesn't follow {attempt.start.step}"
             if is_kept and not step.is_handler:
                 yield Law.RERUN, f"{step.label} was repeated, although it had succeeded"
-            if step.needs_approval and (name, entry.run_id) not in attempt.story.approved:
+            is_guarded = step.needs_approval or (not attempt.is_rerun and self._begins_after_approval(step))
+            if is_guarded and (name, entry.run_id) not in attempt.story.approved:
                 yield Law.APPROVAL, f"{step.label} ran without an approval"
         elif may_be_kept:
             self.results[name] = self._earlier[name]
@@ -229,6 +231,16 @@ class _Walk:
             if is_asked_for and not attempt.was_cut_off:  # A rerun from a step need not mend other branches.
                 yield from self._check_absence(step, parents, ready)
 
+    def _begins_after_approval(self, step: Step) -> bool:
+        """Return whether the night was started by hand from this step, and an earlier one needs approval."""
+
+        def follows_approval(later: Step) -> bool:
+            parents = find_parents(self._version, self._version.index(later))
+            return any(each.needs_approval or follows_approval(each) for each in parents)
+
+        is_first = identify(self._try.first_step) == identify(step.label)
+        return is_first and not step.is_handler and follows_approval(step)
+
     def _check_absence(self, step: Step, parents: list[Step], ready: float) -> _Problems:
         attempt = self._try
         was_stopped = attempt.was_killed or attempt.was_deleted
@@ -237,7 +249,7 @@ class _Walk:
         elif step.on == "failure":
             if not was_stopped and any(self._result(each) is Result.FAILED for each in parents if not each.is_handler):
                 yield Law.ONE_TURN, f"{step.label} has on: failure, but never ran after the failure"
-        elif not (was_stopped or step.needs_approval):
+        elif not (was_stopped or step.needs_approval or self._begins_after_approval(step)):
             if not attempt.is_frozen(ready, max(ready, attempt.began)):
                 yield attempt.law_of_version, f"{step.label} never ran"
             elif attempt.start.kind != "fire":

@@ -171,6 +171,28 @@ async def test_a_step_that_is_run_by_hand_is_found_under_the_id_that_the_caller_
 
 
 @scenario
+async def test_a_run_that_begins_after_an_approval_asks_for_it_unless_it_keeps_what_was_approved(ops):
+    await ops.apply(
+        {"name": "a"}, {"name": "check", "approval": "admin"}, "pay", parameters=[{"name": "SUM", "default": "1"}]
+    )
+    await ops.run(2, "etl-pay")
+    [asked] = await ops.get("/v1/approvals")
+    assert (asked["job_name"], asked["role"], ops.ran) == ("etl-pay", "admin", [])
+    await ops.post(f"/v1/jobs/etl-pay/runs/{asked['run_id']}/reject")
+    ops.results["pay"] = Result.FAILED
+    run_id = await ops.run(2)
+    await ops.post(f"/v1/jobs/etl/runs/{run_id}/approve")
+    for body in ({}, {"parameters": {"SUM": "9999"}}):
+        await asyncio.sleep(3)
+        await ops.post("/v1/jobs/etl/rerun", body)
+    await asyncio.sleep(3)
+    assert (ops.ran, [each["env"] for each in await ops.get("/v1/approvals")]) == (
+        ["a", "check", "pay", "pay"],
+        [{"SUM": "9999"}],
+    )
+
+
+@scenario
 async def test_a_line_of_200_steps_runs_and_is_rerun_from_its_last_step(ops):
     names = [f"s{number}" for number in range(200)]
     await ops.apply(*names)
