@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.agent.restore_gap import find_open_runs
+from dkronpy.core.model.dependency import StepCondition
 from dkronpy.core.model.job import ApprovalPolicy, Concurrency, Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
@@ -245,6 +246,16 @@ def test_a_run_of_a_later_step_does_not_resolve_the_failure() -> None:
     world.wait(20 * MINUTE)
     assert world.status("etl-report") is JobStatus.SUCCESS
     assert (world.said("sales"), world.status()) == ([CHAIN_FAILED], JobStatus.FAILED)
+
+
+def test_the_failure_of_a_handler_is_over_when_the_chain_works_without_it() -> None:
+    world = Pipeline(report={"on": StepCondition.FAILURE})
+    world.hour("load", "report")
+    world.hour()
+    assert sorted(world.problems()) == [
+        (f"etl-{name}", FAILED, ended) for name in ("load", "report") for ended in (False, True)
+    ]
+    assert world.status("etl-report") is JobStatus.SUCCESS
 
 
 def test_disabling_the_chain_ends_the_outage_of_its_step() -> None:

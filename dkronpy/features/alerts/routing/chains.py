@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from dkronpy.core.model.job import Job
-from dkronpy.core.model.job_state import JobState
+from dkronpy.core.model.job_state import JobState, JobStatus
 from dkronpy.core.model.outage import Outage
 from dkronpy.core.model.runs.execution import USER_TRIGGERS, Execution, ExecutionState, Reason
 from dkronpy.core.model.runs.explanation import REPLACED_ERROR
@@ -57,6 +57,16 @@ def leaves_out_failure(scheduler: SchedulerState, head: Execution, outage: Outag
     steps = (head.steps.steps[position] for position in head.steps.left_out)
     left_out = (scheduler.state(step.job).outage for step in steps if step.is_main)
     return not (outage.steps or outage.by_hand) or any(each is not None and each.is_broken() for each in left_out)
+
+
+def is_needless_handler(scheduler: SchedulerState, job: Job, outage: Outage | None) -> bool:
+    """Return whether a broken step only runs after failures, and its chain has worked since. It may never run again."""
+    head = scheduler.head_of(job)
+    if head is None or outage is None or not outage.is_broken() or outage.blocked_by:
+        return False
+    chain = scheduler.state(head.name)
+    has_worked = chain.status is JobStatus.SUCCESS and (chain.last_success or 0) > outage.noticed
+    return has_worked and any(step.job == job.name and not step.is_main for step in head.version)
 
 
 def without_outage_of_disabled_chain(scheduler: SchedulerState, job: Job, state: JobState) -> JobState:
