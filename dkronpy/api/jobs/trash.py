@@ -36,6 +36,8 @@ class DeletedJobSchema(msgspec.Struct, frozen=True):
     name: str
     chain: str
     """The chain of which it was a step, if any."""
+    steps: tuple[str, ...]
+    """The steps that come back with it, if it is a chain."""
     deleted_at: Timestamp
     deleted_by: str
     expires_at: Timestamp
@@ -123,6 +125,7 @@ def _describe(record: DeletedJob) -> DeletedJobSchema:
     return DeletedJobSchema(
         record.job.name,
         record.job.chain,
+        record.job.steps,
         format_rfc3339(record.since),
         record.by,
         format_rfc3339(record.expires),

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from dkronpy.client.short_form import Part, expand_in_file
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.agents import showcase
 from tests.support.agents.cluster import Cluster, ClusterNode
@@ -49,18 +50,16 @@ def add_channels(server: ClusterNode, port: int) -> None:
 def add_chain(server: ClusterNode) -> None:
     """Start a chain whose third step waits for approval."""
     server.call("PUT", "/v1/roles/finance", {"level": "viewer", "jobs": ["payout-*"], "output": True})
-    steps = {
-        "sum": ('seq 214 > "$RETURN_FILES_DIR/payouts.csv"; echo summed 214 payouts', {"first_step": True}),
-        "check": ('echo total=48211.50 >> "$RETURN_DATA_FILE"; echo the ledger agrees', {}),
-        "send": ("echo sent", {"approval": "finance"}),
-        "clean-up": ("echo done", {"on": "always"}),
-    }
-    start: dict[str, str] = {"schedule": "0 6 * * MON"}
-    for step, (script, fields) in steps.items():
-        job = {"name": f"payout-{step}", "chain": "payout", "owner": "Finance", "script": script, **start, **fields}
-        server.call("POST", "/v1/jobs", {**job, "tags": {"server": "true:1"}})
-        start = {"parent_job": f"payout-{step}"}
-    server.call("POST", "/v1/jobs/payout-sum/run")
+    steps = [
+        {"name": "sum", "script": 'seq 214 > "$RETURN_FILES_DIR/payouts.csv"; echo summed 214 payouts'},
+        {"name": "check", "script": 'echo total=48211.50 >> "$RETURN_DATA_FILE"; echo the ledger agrees'},
+        {"name": "send", "script": "echo sent", "approval": "finance"},
+        {"name": "clean-up", "script": "echo done", "on": "always"},
+    ]
+    chain = {"name": "payout", "schedule": "0 6 * * MON", "owner": "Finance", "tags": {"server": "true:1"}}
+    jobs = [job.fields for job in expand_in_file(Part((), {**chain, "steps": steps}))]
+    server.call("POST", "/v1/apply", {"jobs": jobs, "chains": ["payout"]})
+    server.call("POST", "/v1/jobs/payout/run")
 
 
 def test_take_pictures(shop: Dashboard, tmp_path: Path) -> None:
@@ -77,7 +76,7 @@ def test_take_pictures(shop: Dashboard, tmp_path: Path) -> None:
         assert 20_000 < (folder / f"{name}.png").stat().st_size < 200_000
 
     add_chain(shop.server)
-    shop.open("/chains/payout")
+    shop.open("/jobs/payout")
     browser.click("a", "Approve or reject")
     take("chain-light", 900, "This run needs approval", "payouts.csv")
     shop.open("/notifications")

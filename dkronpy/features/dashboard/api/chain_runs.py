@@ -8,7 +8,7 @@ from aiohttp.web import Request
 
 from dkronpy.api.base.query import JobNames, QueryTime, integer, with_default
 from dkronpy.api.base.routing import ContextResource, route
-from dkronpy.api.base.schemas import RunId, Timestamp, time_or_null
+from dkronpy.api.base.schemas import RunId, StateName, Timestamp, time_or_null
 from dkronpy.api.runs.chain_tries import ChainTryReader
 from dkronpy.api.runs.former_chain_runs import read_former_try
 from dkronpy.api.runs.related_runs import MAX_SEARCHED_EXECUTIONS, RelatedRunReader
@@ -37,9 +37,15 @@ class ChainOutcomeSchema(msgspec.Struct, frozen=True):
 
     run_id: RunId
     """That of its first try."""
+    job_name: str
+    """The job that has this run: the chain, or its first step if the run is from before 0.7.0."""
     time: Timestamp
     """The time that it runs for."""
     state: ChainState
+    outcome: StateName
+    """The state of the execution of its newest try. `reason` and `error` are from that, too."""
+    reason: str
+    error: str
     started_at: Timestamp | None
     finished_at: Timestamp | None
     steps: dict[str, StepState]
@@ -118,8 +124,12 @@ class ChainRunRoutes(ContextResource, tag="executions"):
         executions = (last.head, *(each.first for each in last.runs.values()))
         return ChainOutcomeSchema(
             run_id=str(first.run_id),
+            job_name=first.job,
             time=format_rfc3339(first.chain_time or first.run_id),
             state=chain_state([StepProgress(run.job, (), run.state, runs=(run,)), *steps]),
+            outcome=last.head.state,
+            reason=last.head.reason,
+            error=last.head.error,
             started_at=time_or_null(last.head.started),
             finished_at=time_or_null(last.head.finished),
             steps={step.job: step.state for step in steps if sees(step.job)},

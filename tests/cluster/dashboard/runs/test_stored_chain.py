@@ -33,6 +33,20 @@ steps:
     approval: finance
     script: echo "sent $(cat "$PARENT_FILES_DIR/sums.csv")"
 """
+RELEASE = """
+name: release
+approval: runner
+tags: {server: "true:1"}
+steps:
+  - {name: build, command: echo built}
+  - name: deploy
+    tags: null
+    every_node: true
+    command: test -e FOLDER/mended || mkdir FOLDER/room || { echo the disk is full; exit 1; }
+  - {name: announce, timeout: 2m, command: "until test -e FOLDER/announced; do sleep 0.2; done"}
+  - {name: undo, on: failure, tags: null, every_node: true, command: echo undone}
+  - {name: unlock, on: always, command: echo unlocked}
+"""
 
 
 def apply(text, origin, tmp_path):
@@ -65,17 +79,117 @@ def test_a_chain_is_one_entry_with_one_outcome(dashboard, tmp_path):
     dashboard.delete("site-tidy-copy")
     dashboard.open("/chains/site")
     browser.click("summary", "More")
-    browser.click("button", "Delete all steps")
+    browser.click("button", "Delete…")
+    browser.find("dialog", "This also deletes its 4 steps.")
     browser.click("dialog button", "Delete")
-    browser.shows("4 jobs deleted.")
-    dashboard.open("/jobs")
-    browser.click("a", "Deleted jobs")
+    browser.shows("site was deleted.")
+    dashboard.open("/deleted?q=site")
+    browser.shows("chain of 4 steps")
+    assert "site-tidy\n" not in browser.text()
     browser.click("[aria-label='Bring back site']")
     browser.shows("site is back.")
     assert len(server.call("GET", "/v1/jobs?chain=site")) == 4
-    for step in ("tidy", "publish", "check", "build"):
-        dashboard.delete(f"site-{step}")
+    dashboard.delete("site")
     browser.refused(404)
+
+
+def test_disable_in_the_list_and_enable_on_its_page(dashboard, tmp_path):
+    browser, server = dashboard.browser, dashboard.server
+    apply(SITE.replace("name: site", "name: turned"), dashboard.origin, tmp_path)
+
+    def list_disabled():
+        return [job["name"] for job in server.call("GET", "/v1/jobs?q=turned&disabled=true")]
+
+    # A folder also has the steps.
+    for view, count in (("/jobs?q=turned", "1 job"), ("/jobs?q=turned&by=owner&none=true", "5 jobs")):
+        dashboard.open(view)
+        browser.click("[aria-label='Select all on this page']")
+        browser.shows(f"{count} selected")
+        browser.click(".bulk button", "Disable")
+        browser.click("dialog button", "Disable")
+        browser.find(".jobs .is", "Disabled")
+        assert list_disabled() == ["turned"]
+        browser.click(".jobs a.name", "turned")
+        browser.find(".heading .state", "Disabled")
+        browser.click("summary", "More")
+        browser.click("button", "Enable")
+        browser.find(".heading .state", "Never ran")
+        assert list_disabled() == []
+    dashboard.delete("turned")
+
+
+def test_each_form_has_its_own_fields(dashboard, tmp_path):
+    browser, server = dashboard.browser, dashboard.server
+    apply(SITE.replace("name: site", "name: edited").replace("@manually", "@yearly"), dashboard.origin, tmp_path)
+    fields = {"schedule", "concurrency", "disabled", "executor_config-command", "tags", "retries"}
+    of_work = {"executor_config-command", "tags", "retries"}
+    for name, field, value, offered in (
+        ("edited", "schedule", "@monthly", fields - of_work),
+        ("edited-build", "executor_config-command", "echo first", of_work),
+        ("edited-check", "executor_config-command", "echo second", fields - {"schedule"}),
+    ):
+        before = server.call("GET", f"/v1/jobs/{name}")
+        dashboard.open(f"/edit/{name}")
+        browser.shows(f"Edit {name}")
+        browser.fill(f"#field-{field}", value)
+        assert {
+            each for each in fields if browser.script(f"return !!document.getElementById('field-{each}')")
+        } == offered
+        browser.click("button[type=submit]", "Save")
+        browser.click("dialog button", "Save")
+        browser.shows(f"{name} was changed.")
+        after = server.call("GET", f"/v1/jobs/{name}")
+        assert {key for key in after if after[key] != before[key]} - {"updated_at", "next"} == {field.partition("-")[0]}
+    assert server.call("GET", "/v1/jobs/edited")["unfinished_steps"] == []
+    dashboard.delete("edited")
+
+
+def test_a_run_is_approved_repeated_on_chosen_nodes_and_deleted_by_force(dashboard, tmp_path):
+    browser, server = dashboard.browser, dashboard.server
+    apply(RELEASE.replace("FOLDER", str(tmp_path)), dashboard.origin, tmp_path)
+    dashboard.open("/jobs/release")
+    browser.click("button", "Run now")
+    browser.find(".chain-result", "Waits for approval")
+    dashboard.open("/jobs?q=release")
+    browser.find(".jobs .is", "Needs approval")
+    browser.click(".jobs a.name", "release")
+    browser.click("a", "Approve or reject")
+    browser.click("button", "Approve")
+    browser.find(".chain-result", "release-deploy did not succeed")
+
+    (failed,) = server.call("GET", "/v1/jobs/release/executions")
+    dashboard.open(f"/jobs/release/executions/{failed['id']}")  # as alerts link to it
+    browser.find(".terminal", "the disk is full")
+    assert "/chain/" in browser.script("return location.hash")
+    assert browser.violations() == []
+    dashboard.look("chain-failed")
+    (tmp_path / "mended").touch()
+    browser.click(".heading button", "Run again")
+    browser.find("dialog", "but then release-undo ran there")
+    kept = browser.script("return [...document.querySelectorAll('dialog dd')].map((one) => one.textContent)")
+    assert kept == [
+        "release-deploy, release-announce, release-undo, release-unlock",
+        "release-build",
+        "release-undo, release-unlock",
+    ]
+    dashboard.look("chain-rerun")
+    browser.click("dialog button", "Run on the failed nodes")
+    browser.find(".chain-result", "Waits for approval")
+    browser.click("button", "Approve")
+    browser.find(".chain-result", "release-announce is running")
+    browser.find("[aria-label='Other tries']", "release-deploy did not succeed")
+    assert len(server.call("GET", "/v1/jobs/release-deploy/executions")) == 3
+
+    dashboard.open("/jobs?q=release")
+    browser.click("[aria-label='Select release']")
+    browser.click(".bulk button", "Delete")
+    browser.click("dialog button", "Delete")
+    browser.find("dialog", "release-unlock: choose “End” first")
+    browser.click("dialog button", "Delete anyway")
+    browser.shows("1 job deleted.")
+    assert server.call("GET", "/v1/jobs?q=release") == []
+    (tmp_path / "announced").touch()
+    browser.refused(409)
 
 
 def test_saving_and_disabling_say_that_they_end_a_waiting_run(dashboard):
@@ -113,7 +227,7 @@ def test_an_approver_signs_in_and_sees_the_file_from_another_node(dashboard, mak
             lambda: any(node["name"] == "till" and node["version"] for node in server.get("/v1/nodes")), 60, "it joins"
         )
         apply(PAYOUT, origin, tmp_path)
-        server.run("payout-sum")
+        server.run("payout")
         until(lambda: server.get("/v1/approvals"), 60, "the second step waits")
         with OidcProvider(tmp_path, origin, {"anna": ["accounts"]}) as provider:
             server.kill()

@@ -16,6 +16,7 @@ SENT_BY = {
     "parts/hand-over.js": ["POST jobs/*/acknowledgement"],
     "parts/job-actions.js": [
         "PATCH jobs/*",
+        "DELETE jobs/*",
         "POST jobs/*/executions/*/kill",
         "DELETE jobs/*/executions",
         "POST deleted-jobs/*/undelete",
@@ -47,7 +48,6 @@ SENT_BY = {
     "views/editor/script/trial.js": ["POST trials"],
     "views/groups.js": ["PUT groups/*", "DELETE groups/*"],
     "views/job/backfill.js": ["POST jobs/*/backfill"],
-    "views/job/job.js": ["DELETE jobs/*"],
     "views/job/link-dialog.js": ["POST jobs/*/links"],
     "views/job/rename.js": ["POST jobs/*/rename"],
     "views/job/reporting.js": ["POST jobs/*/ping"],

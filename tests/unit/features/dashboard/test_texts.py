@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.api.runs.explain_words import FireVerdict
+from dkronpy.client.short_form import HEAD_FIELDS, SHARED_FIELDS
 from dkronpy.core.model.dependency import StepCondition
 from dkronpy.core.model.job import CatchupPolicy, Concurrency, Job, RetryTarget
 from dkronpy.core.model.runs.execution import ExecutionState, Reason, Trigger
@@ -76,3 +77,9 @@ def test_modules_are_small_and_have_licences() -> None:
             assert lines[0].startswith(("//", "/*")), f"{file} has no comment that describes it"
     for name in ("preact", "signals", "htm", "uplot", "diff", "diff3", "codemirror"):
         assert "copyright" in (STATIC / "vendor" / f"{name}.LICENSE").read_text().lower()
+
+
+@pytest.mark.parametrize(("name", "fields"), [("HEAD_FIELDS", HEAD_FIELDS), ("SHARED_FIELDS", SHARED_FIELDS)])
+def test_the_form_knows_the_fields_of_a_chain(name: str, fields: tuple[str, ...]) -> None:
+    listed = (STATIC / "views/editor/chain-fields.js").read_text().partition(f"const {name} = [")[2].partition("]")[0]
+    assert re.findall(r"'(\w+)'", listed) == list(fields)

@@ -12,6 +12,7 @@ const REMEDIES = [
   [/(?<=see |: |, )dkron status(?! --)/g, 'the overview'],
   [/enter "dkron node undrain [^"]+"/g, 'choose “Undrain” on its page'],
   [/use "dkron job rerun ([^"]+)"/g, 'run $1 again'],
+  [/end it with dkron execution kill [^\s,]+(, which still runs that, or delete) with --force/g, 'choose “End” first$1 it anyway'],
   [/with dkron job edit(?: \S+)?/g, 'in the job’s form'],
   [/cluster's env with dkron settings/g, 'variables under Settings, Cluster'],
   [/what dkron secret set stores/g, 'stored secrets'],

@@ -1,15 +1,19 @@
 // The states of chains and their steps, as words, icons and colours.
+import { html } from '../lib.js';
+import { get } from '../core/api.js';
 import { counted } from '../core/words.js';
-import { BLOCKED, problemOf, STATES } from './state.js';
+import { BLOCKED, hasBegun, isOpen, JobStatus, problemOf, reasonOf, Shown, State, STATES } from './state.js';
 
 /**
  * @typedef {{word: string, tone: string, icon: string}} Look
  * @typedef {{job_name: string, state: string}} StepState
- * @typedef {{run_id: string, time: string, state: string, started_at: string | null, finished_at: string | null, steps: Record<string, string>, needs_approval: string[]}} Outcome
+ * @typedef {{run_id: string, job_name: string, time: string, state: string, outcome: string, reason: string, error: string, started_at: string | null,
+ *   finished_at: string | null, steps: Record<string, string>, needs_approval: string[]}} Outcome
  * @typedef {{steps: string[], runs: Outcome[], older: string | null}} History As `GET chain-runs` has it for each chain.
  */
 
 const MAX_NAMED_STEPS = 2;
+const LATEST_RUNS = 5; // enough to find the open run behind some that were skipped because of it
 
 /** @type {Record<string, Look>} */
 const LOOKS = {
@@ -29,7 +33,7 @@ const LOOKS = {
 export const lookOf = ({ state }) => LOOKS[state] ?? { ...LOOKS.unknown, word: state };
 
 /**
- * The state to show for a chain. The server calls every chain running that has not ended, also one that only waits.
+ * The state to show for a chain. The server also calls one running that only waits for an approval or its turn.
  * @param {string} state @param {StepState[]} steps With the state `approval` for those that wait for one.
  */
 export function shownState(state, steps) {
@@ -39,24 +43,37 @@ export function shownState(state, steps) {
   return has('approval') ? 'approval' : state === 'running' && has('waiting') ? 'waiting' : state;
 }
 
-/** A run from a chain's history, with the states to show. @param {Outcome} run */
+/** @param {{steps?: string[]}} job */
+export const isChain = ({ steps }) => Array.isArray(steps) && steps.length > 0;
+
+/** The latest runs of those jobs that are chains, by name. @param {any[]} jobs @param {AbortSignal} signal @returns {Promise<Record<string, History>>} */
+export async function fetchLatestRuns(jobs, signal) {
+  const names = jobs.filter(isChain).map(({ name }) => name);
+  return names.length ? get('chain-runs', { job: names, limit: LATEST_RUNS }, { signal }) : {};
+}
+
+/** A run from a chain's history, with the states to show, and with what `State` needs of its `execution`. @param {Outcome} run */
 export function shownOutcome(run) {
   const steps = Object.entries(run.steps).map(([name, state]) => ({ job_name: name, state: run.needs_approval.includes(name) ? 'approval' : state }));
-  return { ...run, steps, state: shownState(run.state, steps) };
+  const execution = { state: run.outcome, reason: run.reason, error: run.error, attempt: run.started_at ? 1 : 0 };
+  const open = run.needs_approval.includes(run.job_name) ? 'approval' : run.outcome === 'queued' ? 'waiting' : shownState(run.state, steps);
+  return { ...run, steps, execution, state: isOpen(run.outcome) ? open : run.outcome };
 }
 
-/** The run that says how a chain stands: one in progress, or else the newest that was not skipped. @param {History} history */
+/** The run that says how a chain stands: the one in progress, or else one that waits, or else the newest that was not skipped. @param {History} history */
 export function tellingOutcome({ runs }) {
-  const shown = runs.map(shownOutcome);
-  return shown.find(({ state }) => ['running', 'approval', 'waiting'].includes(state)) ?? shown.find(({ state }) => state !== 'skipped') ?? shown.at(0);
+  const run = runs.find(({ outcome }) => outcome === 'running') ?? runs.findLast(({ outcome }) => isOpen(outcome)) ?? runs.find(({ outcome }) => outcome !== 'skipped');
+  return run && shownOutcome(run);
 }
 
-/** How a chain stands. @param {{disabled: boolean}} first Its first step. @param {History} history @returns {Look} */
-export function chainLook(first, history) {
-  const outcome = tellingOutcome(history);
-  if (first.disabled && (!outcome || outcome.finished_at)) return { word: 'Disabled', tone: 'quiet', icon: 'power' };
-  return outcome ? lookOf(outcome) : { word: 'Never ran', tone: 'quiet', icon: 'clock' };
+/** A job's status. That of a chain also says if its open run only waits. @param {{job: any, history?: History}} props */
+export function ChainOrJobStatus({ job, history }) {
+  const run = history && job.running > 0 ? tellingOutcome(history) : undefined;
+  return run && ['approval', 'waiting'].includes(run.state) ? html`<${Shown} ...${lookOf(run)} />` : html`<${JobStatus} job=${job} />`;
 }
+
+/** The outcome of a chain's run, or what it is doing. @param {{state: string, execution: {state: string}}} props */
+export const RunState = ({ state, execution }) => (isOpen(execution.state) ? html`<${Shown} ...${lookOf({ state })} />` : html`<${State} run=${execution} />`);
 
 /** The states that a summary mentions, with the words for one step and for several. */
 const REMARKS = [
@@ -83,4 +100,11 @@ export function summaryOf({ steps }) {
   const needed = steps.filter(({ state }) => !['not_needed', 'added_later'].includes(state));
   const succeeded = needed.filter(({ state }) => state === 'success');
   return `${[`${succeeded.length} of ${counted(needed.length, 'step')} succeeded`, ...remarksOn(steps)].join('; ')}.`;
+}
+
+/** Why a chain's run has its outcome, and how its steps went. @param {{steps: StepState[], execution: any}} run */
+export function outcomeWords(run) {
+  const reason = reasonOf(run.execution);
+  if (!hasBegun(run.execution)) return `${run.execution.state === 'queued' ? `Waits ${reason}` : `Did not begin: ${reason}`}.`;
+  return [summaryOf(run), reason && `Outcome: ${reason}.`].filter(Boolean).join(' ');
 }

@@ -1,6 +1,8 @@
 // What can be done with a job by its name, for its row, its page and several jobs at once.
 import { ask, get, jobPath, post } from '../core/api.js';
 import { ms } from '../core/time.js';
+import { counted } from '../core/words.js';
+import { isChain } from './chain-state.js';
 import { confirmDeletion } from './deleting.js';
 import { attempt, confirm, toast } from './dialog.js';
 import { endingWords, runsEndedBy } from './ended-runs.js';
@@ -9,6 +11,25 @@ import { IN_PROGRESS } from './state.js';
 const MOST = 1000;
 
 export const setDisabled = (name, disabled) => ask('PATCH', jobPath(name), { body: { disabled } });
+
+/** Whether a job can be disabled by itself. A first step can only be disabled with its chain. */
+export const canTurn = (job) => !job.first_step;
+
+let lastQuestion = Promise.resolve(); // several jobs are deleted at once, but only one dialog can be open
+
+/** Delete a job. If the server refuses because a chain still owes a clean-up, the user can force it. `take`: also if it comes from a directory. */
+export async function deleteJob(name, take = false) {
+  const send = (force) => ask('DELETE', jobPath(name), { query: { take: take || null, force } });
+  try {
+    return await send(null);
+  } catch (error) {
+    if (error.status !== 409 || !error.errors.some(({ field }) => field === 'steps')) throw error;
+    const text = `It was not deleted, because ${error.errors[0].message}.`;
+    lastQuestion = lastQuestion.then(() => confirm(`${name} has an open run`, text, { action: 'Delete anyway', danger: true }));
+    if (!(await lastQuestion)) throw error;
+    return send(true);
+  }
+}
 
 /** @param {string} name */
 export const undelete = (name) => ask('POST', `deleted-jobs/${encodeURIComponent(name)}/undelete`);
@@ -59,18 +80,23 @@ export function turn({ name, disabled, running, executor, approval, chain }) {
 }
 
 /** Resolves to true if the job can be deleted, and the user confirms. */
-export function confirmJobDeletion({ name, running, waiting, source, dependent_jobs: dependents }) {
+export function confirmJobDeletion(job) {
+  const { name, running, waiting, source, dependent_jobs: dependents } = job;
   const effect = [
+    isChain(job) && `This also deletes its ${counted(job.steps.length, 'step')}.`,
     'You can bring it back with its runs for 7 days.',
-    running > waiting && 'A run in progress continues: to stop it, choose End before you delete the job.',
+    running > waiting && (isChain(job) ? 'A step in progress continues, but no further one starts.' : 'A run in progress continues: to stop it, choose End before you delete the job.'),
     source && `The job comes from ${source} on the servers.`,
   ];
   const users = { noun: 'job', names: dependents ?? [], fix: 'What runs after it must be deleted or changed first.' };
-  return confirmDeletion('job', name, effect.filter(Boolean).join(' '), () => users);
+  return confirmDeletion(isChain(job) ? 'chain' : 'job', name, effect.filter(Boolean).join(' '), () => users);
 }
 
-export async function endAfterAsking({ name }) {
-  const text = `Ends all runs of ${name} that are running or waiting. Processes get TERM, and KILL if they don’t exit.`;
+export const AFTER_ENDING_CHAIN = 'Steps that run after a failure, or always, still get their turn.';
+
+export async function endAfterAsking(job) {
+  const { name } = job;
+  const text = `Ends all runs of ${name} that are running or waiting. Processes get TERM, and KILL if they don’t exit. ${isChain(job) ? AFTER_ENDING_CHAIN : ''}`;
   if (await confirm(`End ${name}`, text, { action: 'End', danger: true })) await attempt(() => endRuns(name), `Ending ${name}.`);
 }
 

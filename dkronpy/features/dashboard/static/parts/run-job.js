@@ -26,12 +26,12 @@ export const RerunDialog = lazy(() => import('./rerun-dialog.js'), 'RerunDialog'
 
 const requested = new Set(); // so that a double click makes one request
 
-/** Repeat a run, and show the new one unless the page is to `stay`. A dialog comes first if there is a choice of nodes, or something that the user has to know. */
+/** Repeat a run, and show the new one unless the page is to `stay`. A dialog comes first for a chain, and if there is a choice of nodes, or something that the user has to know. */
 export async function runAgain({ job_name: job, run_id: run }, { stay = false } = {}) {
   const path = rerunPath(job, run);
   if (requested.has(path)) return;
   requested.add(path);
-  const isPlain = await previewRerun(job, run).then((plan) => !plan.other_nodes.length && !plan.warnings.length, () => false); // the dialog shows the error
+  const isPlain = await previewRerun(job, run).then((plan) => !plan.other_nodes.length && !plan.warnings.length && !plan.repeated_steps.length, () => false); // the dialog shows the error
   if (isPlain) await attempt(() => requestRerun(job, run).then((answer) => stay || showRun(job, {}, answer)));
   else openDialog(RerunDialog, { job, run, stay });
   requested.delete(path);

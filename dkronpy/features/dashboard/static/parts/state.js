@@ -22,6 +22,8 @@ export const IN_PROGRESS = OPEN.join();
 export const isOpen = (state) => OPEN.includes(state);
 /** Whether the work on an execution's node has begun. One that waits for its turn already has the first attempt. */
 export const hasBegun = ({ attempt, state }) => attempt > (['queued', 'skipped', 'missed'].includes(state) ? 1 : 0);
+/** Whether an execution is the run of a chain that has begun. Its steps have the nodes and the output. */
+export const isChainRun = (run) => hasBegun(run) && !run.node_name && !run.external_id;
 export const toneOf = (state) => STATES[state]?.tone ?? 'quiet';
 export const wordOf = (state) => STATES[state]?.word ?? state;
 
@@ -47,7 +49,7 @@ export function Shown({ word, tone = 'quiet', icon = 'question', turning = false
 /** The state of an execution. One that ended by itself and belongs to a check shows its result. Failures are quiet if a later attempt tells how the run ended (`retried`), or if the job works again. */
 export function State({ run: { state, reason, check, recovered }, retried = false }) {
   const result = (state === 'success' || state === 'failed') && CHECKS[check];
-  const shown = result || (state === 'skipped' && SKIPS[reason]) || (STATES[state] ?? { word: state });
+  const shown = result || (['skipped', 'killed'].includes(state) && SKIPS[reason]) || (STATES[state] ?? { word: state });
   return html`<${Shown} ...${shown} ...${(retried && state !== 'success') || recovered ? { tone: 'quiet' } : {}} />`;
 }
 
@@ -126,6 +128,7 @@ const WAITING = {
 export function reasonOf(run) {
   const many = run.count > 1 ? `${run.count} runs: ` : '';
   if ((run.reason in SKIPS || ['rollout_stopped', 'node_gone'].includes(run.reason)) && run.error) return many + run.error;
+  if (isChainRun(run) && ['killed', 'lost'].includes(run.state)) return run.error; // the usual words are for runs that never began
   if (run.node_is_away) return 'its node is away';
   if (run.state === 'queued') return WAITING[run.reason] ?? (run.reason ? REASONS[run.reason] ?? run.reason : (ms(run.not_before) > now.value ? `to retry ${relative(run.not_before)}` : 'to retry'));
   if (run.reason) return many + (REASONS[run.reason] ?? run.reason);

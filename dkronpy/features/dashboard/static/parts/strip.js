@@ -8,7 +8,7 @@ const WIDTH = 120;
 const HEIGHT = 22;
 const SLOTS = 15;
 
-/** A tick's `href` replaces the address of its execution. `ticks` are newest first; drawn oldest first, ending at the right. Only the pointer reaches the bars: by keyboard, the job's page leads to its runs. */
+/** `ticks` are newest first; drawn oldest first, ending at the right. Only the pointer reaches the bars: by keyboard, the job's page leads to its runs. */
 export function Strip({ job, ticks }) {
   if (!ticks) return html`<span class="strip"></span>`;
   const shown = ticks.slice(0, SLOTS);
@@ -28,7 +28,7 @@ function Bar({ job, tick, x, longest, over }) {
   const width = WIDTH / SLOTS;
   const ran = tick.state !== 'skipped' && tick.state !== 'missed';
   const height = !ran ? 3 : tone === 'bad' ? HEIGHT : 6 + 13 * Math.sqrt((tick.seconds ?? longest) / longest);
-  return html`<a href=${tick.href ?? href(['jobs', job.name, 'executions', tick.id])} tabindex="-1">
+  return html`<a href=${href(['jobs', job.name, 'executions', tick.id])} tabindex="-1">
     <title>${wordOf(tick.state)}${tick.seconds === null ? '' : ` after ${span(tick.seconds * 1000)}`}, ${show(tick.at, 'full', job.timezone)}</title>
     <rect class="around" x=${x} y="0" width=${width} height=${HEIGHT} />
     <rect class="fill-${tone} ${over ? 'over' : ''}" x=${x + 1} y=${HEIGHT - height - (ran ? 0 : 1)} width=${width - 2} height=${height} rx="1.5" />

@@ -39,7 +39,6 @@ const RunComparison = lazy(() => import('./run/compare.js'), 'RunComparison');
 const Runs = lazy(() => import('./runs.js'), 'Runs');
 const Secrets = lazy(() => import('./secrets.js'), 'Secrets');
 const Silence = lazy(() => import('./editor/silence.js'), 'SilenceEditor');
-const StoredChain = lazy(() => import('./chain/stored.js'), 'StoredChain');
 const Timeline = lazy(() => import('./timeline/timeline.js'), 'Timeline');
 
 /** The entries of the navigation. One with `wanted` only appears if that is true of the overview, or while it is open. One that is `apart` begins a group. */
@@ -110,7 +109,7 @@ function found({ path, query }) {
       return second ? { component: Job, props: { name: second }, key } : { component: Jobs, props: {}, key };
     case 'new': return { component: Editor, props: { from: query.from, after: query.after }, key: `new ${query.from ?? ''} ${query.after ?? ''}`, need: 'edit' };
     case 'import': return { component: Import, props: {}, key, need: 'edit' };
-    case 'chains': return { component: second ? StoredChain : NotFound, props: { name: second }, key };
+    case 'chains': return { component: second ? Job : NotFound, props: { name: second }, key };
     case 'deleted': return { component: DeletedJobs, props: {}, key };
     case 'edit': return { component: second ? Editor : NotFound, props: { name: second }, key, need: 'edit' };
     case 'runs': return { component: Runs, props: {}, key };

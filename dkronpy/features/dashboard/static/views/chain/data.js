@@ -8,10 +8,11 @@ import { hasBegun } from '../../parts/state.js';
 
 /**
  * @typedef {{id: string, job_name: string, run_id: string, attempt: number, node_name: string, state: string, chain_time: string | null, last_line: string,
- *   started_at: string | null, fire_time: string | null, external_id: string, reason: string, answer?: object | null}} Execution
+ *   started_at: string | null, fire_time: string | null, external_id: string, reason: string, error: string, ended_by: string, answer?: object | null}} Execution
  * @typedef {{run_id: string, state: string, started_at: string | null, finished_at: string | null, executions: Execution[]}} Run
  * @typedef {{job_name: string, parents: Record<string, string>, state: string, detail: string, blocked_by: string[], waiting_for: string[], runs: Run[], earlier_runs: Run[]}} Step
- * @typedef {{state: string, ended: boolean, truncated: boolean, steps: Step[]}} Chain
+ * @typedef {{state: string, ended: boolean, truncated: boolean, steps: Step[], chains: Head[]}} Chain
+ * @typedef {{job_name: string, runs: Run[]}} Head A job that has steps, with the tries of its run. The one that counts comes first.
  */
 
 const RUNNING_POLL_MS = 2000;

@@ -12,7 +12,7 @@ const RESULTS = { success: 'succeeded', failed: 'failed', approval: 'needs appro
 export function ChainNote({ job, run }) {
   const { data: chain, error } = useChain(job, run);
   if (error) return html`<p class="notice">The other steps of this chain didn’t load: ${error.message}</p>`;
-  if (!chain || chain.steps.length < 2) return null;
+  if (!chain || (chain.steps.length < 2 && !chain.chains.length)) return null;
   const replaced = chain.steps.some((step) => step.job_name === job && step.earlier_runs.some((one) => one.run_id === run));
   return html`<div class="card row chain-note" data-state=${chain.state} role="status">
     <${Shown} ...${lookOf(chain)} word="The chain ${RESULTS[chain.state] ?? `is ${chain.state}`}" />

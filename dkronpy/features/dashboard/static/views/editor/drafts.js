@@ -1,5 +1,6 @@
 // The drafts with which the job form begins.
 import { VIEWER } from '../../core/time.js';
+import { isChain } from '../../parts/chain-state.js';
 import { takePasted } from '../start/paste.js';
 import { BLANK } from './fields.js';
 import { oneNode } from './node-tags.js';
@@ -26,7 +27,10 @@ const ownMetadata = (job) => Object.fromEntries(Object.entries(job.metadata ?? {
 const sameWay = (job) => hasShellText(job) && { executor_config: { strict: 'false', ...job.executor_config } };
 
 /** A copy of a job, without what identifies that one, and outside its chain. @param {any} job */
-export const cloneOf = (job) => ({ ...job, ...sameWay(job), ...pick(BLANK, ['chain', 'first_step', 'on']), name: `${job.name}-copy`, displayname: '', metadata: ownMetadata(job), hash_id: job.hash_id === job.name ? '' : job.hash_id });
+export const cloneOf = (job) => ({
+  ...job, ...sameWay(job), ...pick(BLANK, ['chain', 'first_step', 'on']), undoes: [], ...(job.first_step && { schedule: '@manually' }),
+  name: `${job.name}-copy`, displayname: '', metadata: ownMetadata(job), hash_id: job.hash_id === job.name ? '' : job.hash_id,
+});
 
 /** A step that runs after a job. It belongs to the same chain, folder and team, runs in the same place, and notifies the same people. @param {any} parent @param {AbortSignal} signal */
 export async function stepAfter(parent, signal) {
@@ -37,7 +41,7 @@ export async function stepAfter(parent, signal) {
     metadata: ownMetadata(parent),
     schedule: '',
     parent_job: parent.name,
-    tags: parent.executor === 'external' ? await oneNode(signal) : parent.tags,
+    tags: parent.executor === 'external' || isChain(parent) ? await oneNode(signal) : parent.tags,
     every_node: parent.executor !== 'external' && parent.every_node,
     executor_config: { ...BLANK.executor_config, ...(parent.executor === 'shell' && pick(parent.executor_config, ['su', 'cwd', 'env_file'])) },
   };

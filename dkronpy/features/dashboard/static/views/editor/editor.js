@@ -4,11 +4,13 @@ import { askOnce, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { inOwnWords } from '../../core/remedies.js';
 import { go, href, route } from '../../core/router.js';
+import { isChain } from '../../parts/chain-state.js';
 import { Difference, differences } from '../../parts/difference.js';
 import { Dialog, toast } from '../../parts/dialog.js';
 import { EndedRuns } from '../../parts/ended-runs.js';
 import { lazy } from '../../parts/lazy.js';
 import { Failure, Heading } from '../../parts/page.js';
+import { canHave, OtherFields, withOwnFields } from './chain-fields.js';
 import { Command } from './command.js';
 import { readVersion, useMergedSaving } from './conflict/saving.js';
 import { TakeOver } from './conflict/take-over.js';
@@ -48,7 +50,7 @@ const WRONG_JSON = { field: '', message: 'The JSON has an error. Correct it firs
 
 const JOB = {
   noun: 'job',
-  definitionOf,
+  definitionOf: (job) => withOwnFields(definitionOf(job)),
   units: [
     { name: 'what it runs', paths: ['executor', 'executor_config'], kind: (job) => job.executor },
     { name: 'the command or script', paths: ['command', 'shell', 'script'].map((option) => `executor_config.${option}`), kind: hasScript },
@@ -64,7 +66,8 @@ export function Editor({ name, from, after }) {
     if (!source) return freshJob(signal).then((start) => ({ start, pasted: hasScript(start) }));
     const opened = await readVersion(JOB, source, signal);
     if (name) return { opened, start: opened.definition };
-    return { start: from ? cloneOf(opened.definition) : await stepAfter(opened.definition, signal) };
+    if (from && isChain(opened.record)) throw new Error(`${from} is a chain, which can’t be cloned here: copy its file, and apply that.`);
+    return { start: from ? cloneOf(definitionOf(opened.record)) : await stepAfter(opened.record, signal) };
   }, [source]);
   const title = titleOf({ name, from, after });
   const crumbs = html`<a href=${href(['jobs'])}>Jobs</a>${source && html` / <a href=${href(['jobs', source])}>${source}</a>`}`;
@@ -135,11 +138,12 @@ function Form({ name, after, opened = null, start, pasted = false }) {
       ${errors.length > 0 && html`<${Faults} errors=${errors} attempt=${form.attempt} onElsewhere=${() => turn('JSON')} />`}
       <section class="card asked" aria-label="The job">
         <${Name} form=${form} />
-        <${When} form=${form} />
-        <${Command} form=${form} trial=${trial} />
+        <${OtherFields} draft=${draft} />
+        ${canHave(draft, 'depends_on') && html`<${When} form=${form} />`}
+        ${!isChain(draft) && html`<${Command} form=${form} trial=${trial} />`}
         ${narrow.value && tried}
         ${draft.executor === 'shell' && hasParents(draft) && html`<${ParentVariables} draft=${draft} />`}
-        ${draft.executor !== 'external' && html`<${Where} form=${form} />`}
+        ${draft.executor !== 'external' && !isChain(draft) && html`<${Where} form=${form} />`}
       </section>
       ${form.executor && html`<${FurtherOptions} form=${form} options=${form.executor.options} />`}
       ${SECTIONS.filter((section) => !section.when || section.when(draft)).map((section) => html`<${Section} key=${section.title} form=${form} section=${section} />`)}
@@ -170,8 +174,9 @@ function Form({ name, after, opened = null, start, pasted = false }) {
 
 function Section({ form, section }) {
   const { draft, faults } = form;
-  const fields = (section.fields ?? []).filter((field) => !field.when || field.when(draft));
+  const fields = (section.fields ?? []).filter((field) => canHave(draft, field.path) && (!field.when || field.when(draft)));
   const paths = section.paths ?? fields.map((field) => field.path);
+  if (!paths.some((path) => canHave(draft, path))) return null;
   const isQuiet = ({ path, quiet }) => (typeof quiet === 'function' ? quiet(valueAt(draft, path)) : quiet);
   const loud = section.paths ?? fields.filter((field) => !isQuiet(field)).map((field) => field.path);
   const part = PARTS[section.part];

@@ -101,21 +101,20 @@ export const SECTIONS = [
     ],
   },
   {
-    title: 'Chain', hint: 'it is no step of a chain', when: (draft) => draft.executor !== 'external',
+    title: 'Chain', hint: 'it is no step of a chain', when: (draft) => draft.executor !== 'external' && !(draft.chain && draft.first_step),
     fields: [
       { path: 'chain', label: 'Step of the chain', kind: 'text', empty: '', help: 'Steps share the parameters, data and files of a run. Applying the chain’s file deletes the steps that it lacks.' },
       {
-        path: 'on', label: 'It runs', kind: 'choice', when: (draft) => (draft.chain && !draft.first_step) || (draft.on ?? 'success') !== 'success',
+        path: 'on', label: 'It runs', kind: 'choice', when: (draft) => draft.chain || (draft.on ?? 'success') !== 'success',
         choices: { success: 'if its parents have succeeded', failure: 'if an earlier step has failed', always: 'whatever became of the earlier steps' },
       },
-      { path: 'first_step', label: 'It is the first step, whose overlap and approval hold for the whole chain', kind: 'flag', when: (draft) => draft.chain || draft.first_step },
     ],
   },
   { title: 'Notifications', hint: 'as the channels’ rules say', part: 'notify', paths: ['notify', 'grace', 'expected'] },
 ];
 
 /** Fields that the server adds and users can't set. */
-const TOLD = ['id', 'success_count', 'error_count', 'last_success', 'last_error', 'dependent_jobs', 'status', 'check', 'next', 'created_at', 'updated_at', 'running', 'waiting', 'missed_count', 'last_missed', 'usual_seconds', 'source', 'removed_from', 'applied_set', 'pruned', 'flapping', 'silenced', 'taken_by', 'blocked_by', 'outage'];
+const TOLD = ['id', 'success_count', 'error_count', 'last_success', 'last_error', 'dependent_jobs', 'status', 'check', 'next', 'created_at', 'updated_at', 'running', 'waiting', 'missed_count', 'last_missed', 'usual_seconds', 'source', 'removed_from', 'applied_set', 'pruned', 'flapping', 'silenced', 'taken_by', 'blocked_by', 'outage', 'retired', 'unfinished_steps'];
 
 /** Copy a record without some of its fields. */
 export const without = (record, fields) => Object.fromEntries(Object.entries(record).filter(([field]) => !fields.includes(field)));

@@ -3,6 +3,7 @@ import { html, useEffect, useState } from '../../lib.js';
 import { ask, get, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
+import { isChain } from '../../parts/chain-state.js';
 import { differences } from '../../parts/difference.js';
 import { Fires } from '../../parts/fires.js';
 import { allowing } from '../../parts/node.js';
@@ -102,11 +103,12 @@ export function Preview({ draft, before, preview, able }) {
   return html`<div class="stack">
     <${Card} title=${hasParents(draft) ? 'Parents' : 'Next runs'}><${Timing} draft=${draft} preview=${preview} />
       <${ChangedRuns} before=${before} timing=${timing} /><//>
-    ${draft.executor !== 'external' && html`<${Card} title="Matching nodes">${nodes.data && html`<${Nodes} nodes=${nodes.data.filter((node) => node.status === 'alive' && (able?.includes(node.name) ?? true))} tags=${JSON.parse(tags)} everyNode=${draft.every_node} />`}<//>`}
+    ${draft.executor !== 'external' && !isChain(draft) && html`<${Card} title="Matching nodes">${nodes.data && html`<${Nodes} nodes=${nodes.data.filter((node) => node.status === 'alive' && (able?.includes(node.name) ?? true))} tags=${JSON.parse(tags)} everyNode=${draft.every_node} />`}<//>`}
   </div>`;
 }
 
 function Timing({ draft, preview }) {
+  if (draft.chain && draft.first_step) return html`<p class="in-words" role="status">Whenever ${draft.chain} runs</p>`;
   if (hasParents(draft)) return html`<p class="in-words" role="status">${parentsInWords(draft)}</p>`;
   if (isManual(draft)) return html`<p class="in-words" role="status">Only when triggered</p>`;
   if (!preview.scheduled) return html`<p class="muted">No schedule yet.</p>`;

@@ -1,5 +1,6 @@
 // What starts a job: a schedule, other jobs, or only triggers.
 import { html, useRef, useState } from '../../lib.js';
+import { canHave } from './chain-fields.js';
 import { Clicks } from './clicks.js';
 import { Field } from './field.js';
 import { listAt } from './fields.js';
@@ -32,6 +33,7 @@ export function When({ form }) {
     setChosen(other);
     changeAll({ ...draft, ...NOTHING, ...(kept.current[other] ?? BEGIN[other]) });
   };
+  if (!canHave(draft, 'schedule')) return html`<div class="part"><${Parents} form=${form} /></div>`;
   return html`<div class="part">
     <fieldset class="modes"><legend>When</legend>
       ${Object.entries(MODES).map(([name, title]) => html`<label key=${name} class="mode"><input type="radio" name="start" value=${name}

@@ -4,6 +4,7 @@ import { ask, get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { period } from '../../core/period.js';
 import { route } from '../../core/router.js';
+import { isChain } from '../../parts/chain-state.js';
 import { attempt } from '../../parts/dialog.js';
 import { lazy } from '../../parts/lazy.js';
 import { PeriodFilter } from '../../parts/period.js';
@@ -17,9 +18,9 @@ const BackfillDialog = lazy(() => import('./backfill.js'), 'BackfillDialog');
 export function JobRuns({ job, beat, allows }) {
   const { status = '', late = '' } = route.value.query;
   const [asking, setAsking] = useState(false);
-  const scheduled = (job.schedule || job.schedules.length) && startsHere(job);
+  const scheduled = (job.schedule || job.schedules.length > 0) && !job.first_step && startsHere(job);
   return html`<div class="filters"><${PeriodFilter} /><${StateFilter} /><${DelayFilter} /><span class="grow"></span>
-      <div class="row"><${PickTwo} />
+      <div class="row">${!isChain(job) && html`<${PickTwo} />`}
         ${allows('run') && scheduled && html`<button type="button" class="button" onClick=${() => setAsking(true)}>Backfill…</button>`}</div></div>
     <${Backfill} job=${job} beat=${beat} mayRun=${allows('run')} />
     <${PickHint} zone=${job.timezone} />

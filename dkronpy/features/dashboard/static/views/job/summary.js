@@ -6,6 +6,7 @@ import { clock } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { rolloutWords, targetWords } from '../../core/targets.js';
 import { homeOf, inZone, relative, show, span, VIEWER } from '../../core/time.js';
+import { isChain } from '../../parts/chain-state.js';
 import { Command, scriptOf, TITLES } from '../../parts/command.js';
 import { Fires } from '../../parts/fires.js';
 import { ScheduleText } from '../../parts/jobs-table.js';
@@ -17,7 +18,7 @@ import { JobDependencies } from './dependencies.js';
 import { JobWaiting } from './waiting.js';
 
 const JobReporting = lazy(() => import('./reporting.js'), 'JobReporting');
-const JobHistory = lazy(() => import('./history.js'), 'JobHistory');
+export const JobHistory = lazy(() => import('./history.js'), 'JobHistory');
 const Markdown = lazy(() => import('../../parts/markdown.js'), 'Markdown');
 
 export function JobSummary({ job, beat, allows }) {
@@ -52,16 +53,16 @@ function ScriptCard({ text }) {
 export const CONDITIONS = { success: '', failure: ', if an earlier step has failed', always: ', whatever became of the earlier steps' };
 
 /** Who has to approve a job's runs; '' if nobody does. */
-export const approvalWords = ({ approval }) => (approval ? `each run waits up to ${approval.timeout} for the role ${approval.role}` : '');
+const approvalWords = ({ approval }) => (approval ? `each run waits up to ${approval.timeout} for the role ${approval.role}` : '');
 
-export const OVERLAPS = {
+const OVERLAPS = {
   allow: 'runs may overlap', forbid: 'skip the new run', queue_one: 'queue one run',
   queue_newest: 'queue only the newest run', queue: 'queue new runs',
   cancel_other: 'end the earlier run first', replace: 'kill the earlier run first',
 };
 
 /** What people should know about the job: its notes, and the links in its metadata. */
-function Notes({ job }) {
+export function Notes({ job }) {
   const links = Object.entries(job.metadata ?? {}).filter(([, value]) => addressIn(value));
   if (!job.notes && !links.length) return null;
   return html`<${Card} title="Notes">
@@ -70,10 +71,11 @@ function Notes({ job }) {
   <//>`;
 }
 
-function JobFacts({ job }) {
+export function JobFacts({ job }) {
   const pairs = (table) => Object.entries(table ?? {}).map(([key, value]) => html`<span key=${key} class="pill">${key}=${value}</span> `);
   const details = Object.fromEntries(Object.entries(job.metadata ?? {}).filter(([, value]) => !addressIn(value)));
   const elsewhere = job.executor === 'external';
+  const hasWork = !elsewhere && !isChain(job);
   const fires = job.schedules.length > 0 || !['', '@manually'].includes(job.schedule);
   const { env, env_file: file, cwd, su, timeout, strict } = job.executor_config ?? {};
   const code = (text) => text && html`<code>${text}</code>`;
@@ -86,23 +88,23 @@ function JobFacts({ job }) {
     ['Not before', moment(job.starts_at)],
     ['Not after', moment(job.expires_at)],
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
-    ['Chain', job.chain && html`${job.first_step ? 'first step' : 'step'} of <a href=${href(['chains', job.chain])}>${job.chain}</a>${CONDITIONS[job.on]}`],
+    ['Chain', job.chain && html`${job.first_step ? 'first step' : 'step'} of <a href=${href(['jobs', job.chain])}>${job.chain}</a>${CONDITIONS[job.on]}`],
     ['Approval', approvalWords(job)],
     ['Nothing to do', job.nothing_to_do.length > 0 && `on exit code ${job.nothing_to_do.join(' or ')}`],
     ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : job.executor !== 'shell' && job.executor],
-    [TITLES[job.executor] ?? 'Options', !elsewhere && !scriptOf(job) && html`<${Command} job=${job} />`],
+    [TITLES[job.executor] ?? 'Options', hasWork && !scriptOf(job) && html`<${Command} job=${job} />`],
     ['Strict', job.executor === 'shell' && strict === 'true' && !/^\s*#!/.test(scriptOf(job) || job.executor_config.command) && 'stops at the first failure'],
     ['Directory', code(cwd)],
     ['User', su],
     ['Variables', variables ? Object.keys(variables).length > 0 && pairs(variables) : code(env)],
     ['Variables from', code(file)],
     ['Timeout', /^[\d.]+$/.test(timeout) ? `${timeout}s` : timeout],
-    ['Runs on', !elsewhere && (job.tags || job.every_node ? targetWords(job.tags) : 'any one node')],
+    ['Runs on', hasWork && (job.tags || job.every_node ? targetWords(job.tags) : 'any one node')],
     ['Rollout', job.rollout && rolloutWords(job.rollout)],
-    ['Overlap', !elsewhere && OVERLAPS[job.concurrency || 'allow']],
+    ['Overlap', !elsewhere && !job.first_step && OVERLAPS[job.concurrency || 'allow']],
     ['Groups', job.concurrency_groups.length > 0 && html`<a href=${href(['groups'])}>${job.concurrency_groups.join(', ')}</a>`],
     ['Retries', job.retries ? `${job.retries}, first after ${job.retry.initial}, on ${job.retry.on === 'any' ? 'any node' : 'the same node'}` : ''],
-    ['Catch-up', !elsewhere && catchUpWords(job.catchup)],
+    ['Catch-up', !elsewhere && !job.first_step && catchUpWords(job.catchup)],
     ['Late after', (elsewhere || job.grace !== '1m') && job.grace],
     ['Expected', job.expected !== '0s' && `at most ${job.expected}`],
     ['Calendars', job.calendars.join(', ')],
@@ -134,13 +136,13 @@ function tally(count, last) {
   return count ? `${count === 1 ? 'once' : `${count.toLocaleString('en')} times, last`} ${relative(last)}` : '';
 }
 
-function NextFires({ job }) {
+export function NextFires({ job }) {
   const { data, error } = useLoad((signal) => get(jobPath(job.name, 'next'), { count: 4 }, { signal }), [job.name, job.next, job.updated_at]);
   const says = data?.description ?? '';
   const timed = /\d:\d\d/.test(says) && !says.includes(homeOf(job)); // a time of day means nothing without its zone
   return html`<${Card} title="Next runs" aside=${timed ? `${says} in ${homeOf(job)}` : says}>
     ${error && html`<${Failure} error=${error} />`}
-    ${data && data.fires.length === 0 && html`<${Empty}>${job.parent_job || job.depends_on ? 'It runs after its parents.' : job.disabled ? 'The job is disabled.' : job.schedule === '@manually' && !job.schedules.length ? 'It only runs when someone starts it.' : 'No more runs.'}<//>`}
+    ${data && data.fires.length === 0 && html`<${Empty}>${job.first_step ? 'It runs when its chain does.' : job.parent_job || job.depends_on ? 'It runs after its parents.' : job.disabled ? 'The job is disabled.' : job.schedule === '@manually' && !job.schedules.length ? 'It only runs when someone starts it.' : 'No more runs.'}<//>`}
     ${data && html`<${Fires} fires=${data.fires} job=${job} />`}
   <//>`;
 }

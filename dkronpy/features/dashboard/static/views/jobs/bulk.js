@@ -1,28 +1,31 @@
 // Actions on several jobs at once.
 import { html } from '../../lib.js';
 import { may } from '../../core/access.js';
-import { ask, get, jobPath, postOnce } from '../../core/api.js';
+import { get, jobPath, postOnce } from '../../core/api.js';
 import { counted } from '../../core/words.js';
 import { NameList } from '../../parts/deleting.js';
 import { attempt, confirm, toast } from '../../parts/dialog.js';
 import { endingWords, runsEndedBy } from '../../parts/ended-runs.js';
 import { Icon } from '../../parts/icons.js';
-import { AFTER_DISABLING, endRuns, setDisabled, undelete } from '../../parts/job-actions.js';
+import { AFTER_DISABLING, canTurn, deleteJob, endRuns, setDisabled, undelete } from '../../parts/job-actions.js';
 import { startsHere } from '../../parts/run-job.js';
 import { askToSilence } from '../../parts/silence-dialog.js';
 import { dependentsFirst } from './plan.js';
 
 const AT_ONCE = 6;
 const NAMED_IN_BAR = 5;
-const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first. Runs that wait, also for approval, are skipped. You can bring jobs back for 7 days.';
+const AFTER_DELETING = 'Runs in progress continue: to stop them, choose End first. Runs that wait, also for approval, are skipped. A chain goes with its steps. You can bring jobs back for 7 days.';
 
 const notStarted = (job) => !startsHere(job) && (job.shadow ? 'shadow' : 'run elsewhere');
 /** A step that is selected together with its parent would run twice. */
 const followsOneOf = (job, names) => job.chain && !job.first_step && [job.parent_job, ...(job.depends_on?.parents ?? []).map((parent) => parent.job)].some((name) => names.includes(name))
   && 'started by its chain';
+/** What is done to a chain is not done to its steps as well. Enabling the chain would otherwise leave them disabled. */
+const goesWithChain = (job, names) => names.includes(job.chain) && 'its chain is selected';
 const turning = (disabled) => ({
   need: 'edit', edit: { disabled }, act: (name) => setDisabled(name, disabled), undo: (name) => setDisabled(name, !disabled),
-  objection: (job) => job.disabled === disabled && `already ${disabled ? 'disabled' : 'enabled'}`,
+  objection: (job, names) => (job.disabled === disabled && `already ${disabled ? 'disabled' : 'enabled'}`)
+    || (disabled && goesWithChain(job, names)) || (!canTurn(job) && 'a first step: select its chain'),
 });
 
 /**
@@ -32,23 +35,22 @@ const turning = (disabled) => ({
  */
 /** @type {Action[]} */
 const ACTIONS = [
-  { word: 'Run', need: 'run', past: 'started', icon: 'play', objection: (job, names) => notStarted(job) || followsOneOf(job, names), act: (name) => postOnce(jobPath(name, 'run')) },
+  { word: 'Run', need: 'run', past: 'started', icon: 'play', objection: (job, names) => notStarted(job) || goesWithChain(job, names) || followsOneOf(job, names), act: (name) => postOnce(jobPath(name, 'run')) },
   {
     word: 'Run again', need: 'run', past: 'started again', icon: 'play', act: (name) => postOnce(jobPath(name, 'rerun')),
-    objection: (job) => notStarted(job) || (job.status === 'success' && 'the newest run has succeeded'), // its last failure may be weeks old
+    objection: (job, names) => notStarted(job) || goesWithChain(job, names) || (job.status === 'success' && 'the newest run has succeeded'), // its last failure may be weeks old
   },
   { word: 'Enable', past: 'enabled', icon: 'check', ...turning(false) },
   { word: 'Disable', past: 'disabled', icon: 'power', note: AFTER_DISABLING, ...turning(true) },
-  { word: 'End', need: 'run', past: 'ended', icon: 'stop', act: (name) => endRuns(name) },
+  { word: 'End', need: 'run', past: 'ended', icon: 'stop', objection: goesWithChain, act: (name) => endRuns(name) },
   {
     word: 'Delete', need: 'edit', past: 'deleted', icon: 'trash', danger: true, note: AFTER_DELETING, order: dependentsFirst,
-    objection: (job) => job.source && `defined in ${job.source} on the servers`, act: (name) => ask('DELETE', jobPath(name)), undo: undelete,
+    objection: (job, names) => goesWithChain(job, names) || (job.source && `defined in ${job.source} on the servers`), act: (name) => deleteJob(name), undo: undelete,
   },
 ];
 
-/** Carry out the action with this word, after asking. Resolves to the names for which it failed, or to null if the user declines. @param {string} word @param {string[]} names */
-export async function actOn(word, names) {
-  const action = ACTIONS.find((one) => one.word === word);
+/** Carry out an action, after asking. Resolves to the names for which it failed, or to null if the user declines. @param {Action} action @param {string[]} names */
+async function actOn(action, names) {
   const { waves, leftOut, ending } = await plan(action, names);
   if (!(await confirmPlan(action, waves.flat(), leftOut, ending))) return null;
   const { done, failures } = await inWaves(waves, action.act);
@@ -64,8 +66,8 @@ export async function actOn(word, names) {
  * `onSelect(names)` replaces the selection, and `onDone()` follows an action.
  */
 export function Bulk({ names, shown, total, findAll, onSelect, onDone }) {
-  const perform = async (/** @type {Action} */ { word }) => {
-    const failed = await actOn(word, names);
+  const perform = async (/** @type {Action} */ action) => {
+    const failed = await actOn(action, names);
     if (!failed) return;
     onSelect(failed);
     onDone();

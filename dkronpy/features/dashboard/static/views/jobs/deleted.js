@@ -7,37 +7,21 @@ import { useLoad, useThrottled } from '../../core/load.js';
 import { byPerson } from '../../core/person.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { relative, show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { TextFilter } from '../../parts/filters.js';
 import { undelete } from '../../parts/job-actions.js';
 import { Card, Empty, Failure, Heading } from '../../parts/page.js';
 import { Pager } from '../../parts/pager.js';
 
-/**
- * @typedef {{name: string, chain: string, deleted_at: string, deleted_by: string, expires_at: string}} DeletedJob
- * @typedef {DeletedJob & {names: string[]}} Entry A job, or the steps of a chain that were deleted together, parents first.
- */
+/** @typedef {{name: string, chain: string, steps: string[], deleted_at: string, deleted_by: string, expires_at: string}} DeletedJob */
 
 const PAGE_SIZE = 50;
-const ONE_DELETION_MS = 60_000;
 
-/** `jobs` has the last deleted first. A chain is deleted from its end, so that is the order in which its steps can come back. @param {DeletedJob[]} jobs */
+/** Leaves out the steps that come back with their chain. @param {DeletedJob[]} jobs */
 function foldChains(jobs) {
-  /** @type {Entry[]} */
-  const entries = [];
-  /** @type {Map<string, Entry>} */
-  const chains = new Map();
-  for (const job of jobs) {
-    const chain = chains.get(job.chain);
-    if (chain && !chain.names.includes(job.name) && Date.parse(chain.deleted_at) - Date.parse(job.deleted_at) < ONE_DELETION_MS) {
-      chain.names.push(job.name);
-    } else {
-      const entry = { ...job, names: [job.name] };
-      entries.push(entry);
-      if (job.chain) chains.set(job.chain, entry);
-    }
-  }
-  return entries.map((entry) => (entry.names.length > 1 ? { ...entry, name: entry.chain } : entry));
+  const folded = new Set(jobs.flatMap(({ name, steps }) => steps.map((step) => `${name} ${step}`)));
+  return jobs.filter(({ name, chain }) => !folded.has(`${chain} ${name}`));
 }
 
 export function DeletedJobs() {
@@ -45,7 +29,7 @@ export function DeletedJobs() {
   const soon = useThrottled(reload, 1000);
   useEvents(['job'], [], (/** @type {string} */ kind) => ['ready', 'job'].includes(kind) && soon());
   const { q = '', page: asked } = route.value.query;
-  const jobs = foldChains(data ?? []).filter(({ name, names }) => [name, ...names].some((one) => one.includes(q.toLowerCase())));
+  const jobs = foldChains(data ?? []).filter(({ name, steps }) => [name, ...steps].some((one) => one.includes(q.toLowerCase())));
   const page = Math.max(Math.min(Number.parseInt(asked, 10) || 1, Math.ceil(jobs.length / PAGE_SIZE)), 1);
   const isLast = (/** @type {DeletedJob} */ job) => jobs.find(({ name }) => name === job.name) === job;
   return html`<${Heading} title="Deleted jobs" crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`}
@@ -59,23 +43,21 @@ export function DeletedJobs() {
       : html`<${Empty}>${q ? 'No matching jobs.' : 'No job was deleted in the last 7 days.'}<//>`}<//>`}`;
 }
 
-/** @param {{job: Entry, isLast: boolean, onChange: () => void}} props Of several jobs with one name, only the one that `isLast` can come back. */
-function Row({ job: { name, names, deleted_at: deleted, deleted_by: author, expires_at: expires }, isLast, onChange }) {
-  /** @type {(act: (name: string) => Promise<unknown>, done: string) => Promise<void>} */
-  const forEach = async (act, done) => {
-    await attempt(async () => {
-      for (const one of names) await act(one);
-    }, done);
+/** @param {{job: DeletedJob, isLast: boolean, onChange: () => void}} props Of several jobs with one name, only the one that `isLast` can come back. */
+function Row({ job: { name, steps, deleted_at: deleted, deleted_by: author, expires_at: expires }, isLast, onChange }) {
+  /** @type {(act: () => Promise<unknown>, done: string) => Promise<void>} */
+  const change = async (act, done) => {
+    await attempt(act, done);
     onChange();
   };
-  const bringBack = () => forEach(undelete, `${name} is back.`);
+  const bringBack = () => change(() => undelete(name), `${name} is back.`);
   const purge = async () => {
-    const text = `Delete every deleted job named ${names.join(' or ')} for good, with its versions and runs? This can’t be undone.`;
+    const text = `Delete every deleted job named ${name} for good, with its ${steps.length ? 'steps, ' : ''}versions and runs? This can’t be undone.`;
     if (!(await confirm('Delete for good', text, { action: 'Delete for good', danger: true }))) return;
-    await forEach((one) => ask('DELETE', `deleted-jobs/${encodeURIComponent(one)}`), `${name} is gone for good.`);
+    await change(() => ask('DELETE', `deleted-jobs/${encodeURIComponent(name)}`), `${name} is gone for good.`);
   };
   return html`<tr>
-    <td class="first"><span class="name">${name}</span>${names.length > 1 && html` <span class="muted small">chain of ${names.length} steps</span>`}${!isLast && html` <span class="muted small">an earlier job of this name</span>`}</td>
+    <td class="first"><span class="name">${name}</span>${steps.length > 0 && html` <span class="muted small">chain of ${counted(steps.length, 'step')}</span>`}${!isLast && html` <span class="muted small">an earlier job of this name</span>`}</td>
     <td title=${show(deleted)}>deleted ${relative(deleted)}${byPerson(author)}</td>
     <td class="wide muted">kept until ${show(expires, 'short')}</td>
     <td class="acts">${isLast && may('edit') && html`<div class="row">

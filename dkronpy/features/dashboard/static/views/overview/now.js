@@ -23,7 +23,7 @@ function Run({ run }) {
   const share = left && (now.value - ms(run.started_at)) / 1000 / run.usual_seconds;
   return html`<li>
     <span class="what"><a class="opens" href=${runHref(run)}>${run.job_name}</a>
-      <span class="cause">${run.started_at ? `${run.node_name}, for ${elapsed(run)}` : [run.node_name, reasonOf(run)].filter(Boolean).join(', ')}</span></span>
+      <span class="cause">${run.started_at ? `${run.node_name || 'chain'}, for ${elapsed(run)}` : [run.node_name, reasonOf(run)].filter(Boolean).join(', ')}</span></span>
     ${left ? html`<span class="left">${left}
         <span class="left-bar" aria-hidden="true"><span class=${share > 1 ? 'over' : ''} style=${{ width: `${Math.min(share, 1) * 100}%` }}></span></span></span>`
       : html`<${State} run=${run} />`}

@@ -27,7 +27,7 @@ export function ExecutionDetails({ run, job, changes, zone }) {
   const outdated = definition && changes?.[0]?.job && changedFields(differences(definition, changes[0].job));
   return html`<${Card} title="Details"><${Facts} facts=${[
     ['Job', html`<a href=${href(['jobs', name])}>${name}</a>`],
-    [TITLES[definition?.executor] ?? definition?.executor, definition && definition.executor !== 'external' && html`<${Command} job=${definition} />`],
+    [TITLES[definition?.executor] ?? definition?.executor, definition?.executor && definition.executor !== 'external' && html`<${Command} job=${definition} />`],
     ['Changed since', outdated && html`<a href=${href(['jobs', name], { tab: 'changes' })}>${outdated}</a>`],
     ['Started', TRIGGERS[run.trigger] ?? run.trigger],
     ['Requested', run.triggered_by && `by ${personOf(run.triggered_by)}${run.triggered_at ? `, ${show(run.triggered_at, 'full', zone)}` : ''}`],

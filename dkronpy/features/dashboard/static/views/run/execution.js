@@ -5,17 +5,19 @@ import { get, jobPath, post } from '../../core/api.js';
 import { overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { personOf } from '../../core/person.js';
-import { redirect } from '../../core/router.js';
+import { redirect, replace } from '../../core/router.js';
 import { choiceWords } from '../../core/targets.js';
 import { OutputPanel } from '../../output/panel.js';
+import { isChain } from '../../parts/chain-state.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { RunFiles } from '../../parts/files.js';
 import { Icon } from '../../parts/icons.js';
+import { AFTER_ENDING_CHAIN } from '../../parts/job-actions.js';
 import { lazy } from '../../parts/lazy.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { runAgain } from '../../parts/run-job.js';
 import { dueOf, pastTimeOf, RunList, timeLeft } from '../../parts/runs.js';
-import { exitOf, hasBegun, isOpen, reasonOf, State } from '../../parts/state.js';
+import { exitOf, hasBegun, isChainRun, isOpen, reasonOf, State } from '../../parts/state.js';
 import { isTroubled, TroubleCard } from '../../parts/trouble.js';
 import { Beside, useEarlier } from './beside.js';
 import { Crumbs, ExecutionDetails, NO_OUTPUT } from './details.js';
@@ -52,6 +54,10 @@ export function Execution({ job: name, run: runId, id }) {
     if (run && run.id !== id) redirect(['jobs', name, 'executions', run.id]); // a run that waited has another id once it has a node
   }, [run?.id]);
   const job = current.data;
+  const hasSteps = Boolean(run && isChainRun(run) && job && isChain(job));
+  useEffect(() => {
+    if (hasSteps) replace(['jobs', name, 'chain', runId]);
+  }, [hasSteps, id]);
   const isGone = current.error?.status === 404; // a trial has no job, and a run goes on when its job is deleted
   const earlier = useEarlier(run);
   const changes = useChanges(job, [run, earlier.data?.good]);
@@ -60,7 +66,7 @@ export function Execution({ job: name, run: runId, id }) {
   if (!data) return error ? html`<${Heading} title=${title} crumbs=${crumbs} /><${Failure} error=${error} />` : null;
   if (!run) return html`<${Heading} title=${title} crumbs=${crumbs} /><${Card} title=""><p role="status">${overview.value?.leader === null
     ? 'Waiting: no server leads the cluster, so no run starts.' : 'Starting…'}</p><//>`;
-  if (run.id !== id || !allows) return null; // until the address has changed
+  if (run.id !== id || hasSteps || !allows || (isChainRun(run) && !job && !current.error)) return null; // until the address has changed
   const zone = job?.timezone ?? '';
   const nodes = lastAttempts(data.executions);
   const told = [nodes.length > 1 && `on ${run.node_name}`, pastTimeOf(run, zone), (run.state !== 'killed' || !run.ended_by) && reasonOf(run), run.ended_by && `ended by ${personOf(run.ended_by)}`, exitOf(run), timeLeft(run, job?.usual_seconds), run.recovered && 'the job works again', data.only && `this run is ${choiceWords(data.only)}`];
@@ -72,7 +78,7 @@ export function Execution({ job: name, run: runId, id }) {
       ${mayEnd && html`<${EndButton} run=${run} nodes=${nodes} />
         ${job && !job.shadow && !data.executions.some((one) => isOpen(one.state)) && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`}
     <//>
-    ${job && (run.parents.length > 0 || job.chain || job.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
+    ${job && !isChain(job) && (run.parents.length > 0 || job.chain || job.dependent_jobs?.length > 0) && html`<${ChainNote} job=${name} run=${runId} />`}
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
     <div class="run-page">
       ${run.state === 'queued' && run.reason === 'approval' && !run.answer && html`<${ApprovalCard} key=${runId} run=${run} zone=${zone} onAnswered=${reload} />`}
@@ -100,7 +106,7 @@ function updated(executions, record) {
 /** Ends an execution that is in progress. `nodes` are the `lastAttempts` of its run. */
 export function EndButton({ run, nodes = [] }) {
   const kill = async () => {
-    const effect = run.state === 'queued' ? 'It is waiting, and will not run.' : 'Its processes get TERM, and KILL if they don’t exit.';
+    const effect = run.state === 'queued' ? 'It is waiting, and will not run.' : `Its processes get TERM, and KILL if they don’t exit.${isChainRun(run) ? ` ${AFTER_ENDING_CHAIN}` : ''}`;
     const text = hasBegun(run) && nodes.some(({ reason }) => reason === 'rollout') ? `${effect} The rollout stops: the nodes that wait are skipped.` : effect;
     if (!(await confirm('End this execution', text, { action: 'End', danger: true }))) return;
     await attempt(() => post(`${jobPath(run.job_name, 'executions', run.id)}/kill`, {}), 'Ending the execution.');

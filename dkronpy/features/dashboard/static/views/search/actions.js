@@ -8,7 +8,7 @@ import { href } from '../../core/router.js';
 import { linkHere } from '../../core/saved-views.js';
 import { copy } from '../../parts/copy.js';
 import { openDialog } from '../../parts/dialog.js';
-import { endAfterAsking, turn } from '../../parts/job-actions.js';
+import { canTurn, endAfterAsking, turn } from '../../parts/job-actions.js';
 import { undrain } from '../../parts/node-actions.js';
 import { PauseDialog } from '../../parts/pause.js';
 import { RerunDialog, runJob, startsHere } from '../../parts/run-job.js';
@@ -29,7 +29,7 @@ const WITH_JOB = {
   acknowledge: { also: ['ack', 'take'], need: 'run', fits: (job) => isTroubled(job) && !job.taken_by, result: ({ name }) => ({ icon: 'person', harmful: true, act: () => take(name) }) },
   silence: { need: 'run', result: (job) => ({ icon: 'bell-off', harmful: true, act: () => askToSilence({ kind: 'jobs', names: [job.name], troubled: isTroubled(job) }) }) },
   enable: { need: 'edit', fits: (job) => job.disabled, result: (job) => ({ icon: 'power', harmful: true, act: () => turn(job) }) },
-  disable: { need: 'edit', fits: (job) => !job.disabled, result: (job) => ({ icon: 'power', harmful: true, act: () => turn(job) }) },
+  disable: { need: 'edit', fits: (job) => !job.disabled && canTurn(job), result: (job) => ({ icon: 'power', harmful: true, act: () => turn(job) }) },
 };
 
 export const VERBS = Object.keys(WITH_JOB);
