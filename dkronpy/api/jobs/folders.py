@@ -95,7 +95,7 @@ class JobFilters(msgspec.Struct):
     chain: query.QueryText
     """The chain of which the job is a step."""
     fold_chains: query.SwitchFlag
-    """Lists a chain once, by its first step, if any of its steps matches."""
+    """Lists a chain once, if it or any of its steps matches. `status` and `disabled` are those of the whole chain."""
     group: query.QueryText
     """A concurrency group of the job."""
     calendar: query.QueryText
@@ -117,7 +117,18 @@ class JobFilters(msgspec.Struct):
         if words := set(self.search.lower().split()):
             texts = ((stored, context.job_json.search_text(stored.value)) for stored in jobs)
             jobs = [stored async for stored, text in cooperatively(texts) if all(word in text for word in words)]
-        return await _fold_chains(jobs, request, context) if self.fold_chains else jobs
+        if self.fold_chains:
+            jobs = await _fold_chains(jobs, request, context)
+        for test in self._row_tests(context.services.mirror):
+            jobs = [stored async for stored in cooperatively(jobs) if test(stored.value)]
+        return jobs
+
+    def _row_tests(self, mirror: Mirror) -> Iterator[_Test]:
+        """A chain that has failed or is disabled has steps that have succeeded or are enabled."""
+        if self.disabled is not None:
+            yield lambda job: job.disabled is self.disabled
+        if self.status:
+            yield lambda job: state_of(mirror, job.name).status is _STATUSES[self.status]
 
     def _definition_tests(self) -> Iterator[_Test]:
         if part := self.q.lower():
@@ -134,15 +145,11 @@ class JobFilters(msgspec.Struct):
             yield lambda job: job.tags.items() >= tags
         if metadata := set(self.metadata):
             yield lambda job: job.metadata.items() >= metadata
-        if self.disabled is not None:
-            yield lambda job: job.disabled is self.disabled
         if self.shadow is not None:
             yield lambda job: job.shadow is self.shadow
 
     def _state_tests(self, context: ApiContext) -> Iterator[_Test]:
         mirror = context.services.mirror
-        if self.status:
-            yield lambda job: state_of(mirror, job.name).status is _STATUSES[self.status]
         if self.counterpart is not None:
             marked = context.jobs_marked("counterpart")
             yield lambda job: (job.name in marked) is self.counterpart

@@ -40,9 +40,9 @@ export function Chain({ job, run }) {
   const runs = [...steps.flatMap((step) => [...step.runs, ...step.earlier_runs]), ...heads.flatMap((head) => head.runs)];
   const soon = useThrottled(refresh, REFRESH_PAUSE_MS);
   const names = chain ? [...steps, ...heads].map((one) => one.job_name) : [job];
-  useEvents(['execution'], names.length > MAX_WATCHED_JOBS ? [] : names, (/** @type {string} */ kind, /** @type {RunEvent} */ event) => {
+  useEvents(['execution', 'silence'], names.length > MAX_WATCHED_JOBS ? [] : names, (/** @type {string} */ kind, /** @type {RunEvent} */ event) => {
     const related = kind === 'execution' ? [event.run_id, event.rerun_of, ...(event.parents ?? []).map((parent) => parent.run_id)] : [];
-    if (kind === 'ready' || runs.some((one) => related.includes(one.run_id))) soon();
+    if (['ready', 'silence'].includes(kind) || runs.some((one) => related.includes(one.run_id))) soon();
   });
   const first = names[0];
   const time = runs.flatMap((one) => one.executions)[0]?.chain_time;
@@ -69,9 +69,7 @@ export function Chain({ job, run }) {
 
 /** The job of this name, which is read again whenever `version` changes. @param {string | undefined} name @param {unknown} version */
 function useJob(name, version) {
-  const { data, refresh } = useLoad(async (/** @type {AbortSignal} */ signal) => name && get(jobPath(name), {}, { signal }), [name, version]);
-  useEvents(['silence'], name ? [name] : [], (/** @type {string} */ kind) => kind === 'silence' && refresh());
-  return data;
+  return useLoad(async (/** @type {AbortSignal} */ signal) => name && get(jobPath(name), {}, { signal }), [name, version]).data;
 }
 
 /** @param {{chain: import('./data.js').Chain, execution?: Execution}} props Only a job with steps has an `execution` with the outcome. */
