@@ -79,7 +79,7 @@ function placed(problems = [], standing) {
 export function useCommandWarnings({ name, executor, executor_config: config }, described) {
   const needed = executor === 'shell' && config?.script ? [] : NEEDED[executor] ?? described?.options.filter((option) => option.required).map((option) => option.name);
   const complete = needed?.every((option) => String(config?.[option] ?? '').trim());
-  const job = { name: NAME.test(name ?? '') ? name : 'job', schedule: '@manually', executor, executor_config: config };
+  const job = { name: NAME.test(name ?? '') ? name : 'job', schedule: '@manually', chain: '', executor, executor_config: config };
   const asked = useSettled(complete ? JSON.stringify({ jobs: [job], dry_run: true }) : '');
   const { data, error } = useLoad((signal) => (asked ? post('apply', JSON.parse(asked), { query: { preview: true }, signal }) : Promise.resolve([])), [asked]);
   if (!error) return data?.[0]?.warnings ?? [];
