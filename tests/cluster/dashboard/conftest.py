@@ -150,7 +150,7 @@ def _disable_jobs_afterwards(_shared: Dashboard) -> Generator[None]:
     how many are broken depends on the time of day."""
     yield
     for job in _shared.server.call("GET", "/v1/jobs"):
-        if not job["disabled"]:
+        if not (job["disabled"] or job["first_step"]):
             _shared.server.call("POST", f"/v1/jobs/{quote(job['name'])}/toggle")
 
 
