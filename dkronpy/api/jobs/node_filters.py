@@ -36,16 +36,19 @@ def read_node_filter(services: Services, job: Job, spec: RunSpec, *, ignores_dra
         return None
     only = NodeFilter(tuple(sorted(set(spec.nodes or ()))), spec.tags, ignores_drains=ignores_drains)
     candidates = candidates_of(services)
-    job = services.mirror.definitions.get(job.steps[0], job) if job.steps else job
+    steps = services.mirror.chains.steps_of(job)
+    others = [name for name in job.steps or sorted(find_steps(job.name, services.mirror.dependents)) if name in steps]
+    if job.steps:  # The request is checked against the first step that it is about.
+        has_nodes = (name for name in others if candidates.for_job(steps[name], only).expected)
+        job = steps.get(next(has_nodes, job.steps[0]), job)
     _check_tags(candidates, job, only)
     _check_names(candidates, job, only)
-    steps = services.mirror.chains.steps_of(job)
-    later = sorted(steps.keys() & find_steps(job.name, services.mirror.dependents) - {job.name})
-    return replace(only, exempt=tuple(name for name in later if _is_exempt(services, candidates, steps[name], only)))
+    exempt = (name for name in others if name != job.name and _is_exempt(services, candidates, steps[name], only))
+    return replace(only, exempt=tuple(sorted(exempt)))
 
 
 def _is_exempt(services: Services, candidates: CandidateNodes, step: Job, only: NodeFilter) -> bool:
-    """Return whether a later step runs as usual, because it follows its parent or is for other machines. Raises
+    """Return whether another step runs as usual, because it follows its parent or is for other machines. Raises
     HttpError 400 if these have other values of the tags: a run for `env=test` must not go on with `env=live`."""
     if step.same_node:
         return True

@@ -99,7 +99,7 @@ class ChainRerun:
         if undoing and not names:
             undone = {node for name in undoing for node in self.last.nodes_of(name)}
             if not undone <= self.last.nodes_of(job.name):  # The handler ran elsewhere, so it has undone everything.
-                return NodeChoice()
+                undone = self.last.nodes_of(job.name)
             results = [replace(each, success=each.success and each.node not in undone) for each in results]
         if not names and all(result.success for result in results):
             return NodeChoice()

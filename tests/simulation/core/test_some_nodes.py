@@ -163,6 +163,14 @@ def test_an_ephemeral_job_outlasts_a_success_on_some_nodes():
     assert not fleet.store.states["patch"].spent
 
 
+def test_a_first_step_for_other_machines_runs_as_usual():
+    fleet = Fleet(step("build", tags={"role": "db"}), step("deploy", "build", tags=WEB))
+    fleet.put_chain(head())
+    fleet.narrow("etl", "n2", exempt=("build",))
+    finish(fleet)
+    assert [fleet.ran(name) for name in ("build", "deploy")] == [["n5"], ["n2"]]
+
+
 def test_later_steps_keep_to_the_choice_also_after_one_for_other_machines():
     fleet = Fleet(step("a", tags=WEB), step("b", "a", tags={"role": "db"}), step("c", "b", tags=WEB))
     fleet.put_chain(head())

@@ -208,6 +208,7 @@ def _build_origin(
     if position == chain.first_position:  # This step gets what a job would that is started in the same way.
         shared = replace(shared, time=head.scheduled_time)
         origin = replace(head.origin or TriggerOrigin(), asked=scheduler.now, type=head.trigger_type, rerun_of=0)
+        origin = replace(origin, only=None) if origin.only and step.job in origin.only.exempt else origin
         parents = parents or [*origin.parents]
     # The step has not done its work on these nodes, so the steps after it must not take its run for a success.
     left_out = tuple(NodeResult(node, False) for run in parents for node in run.left_out)

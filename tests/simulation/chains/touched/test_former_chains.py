@@ -20,6 +20,7 @@ from dkronpy.core.values.units import HOUR
 from dkronpy.storage.catalog.keys import encode
 from dkronpy.storage.store.contract import Put
 from tests.simulation.chains.touched.test_scenarios import scenario
+from tests.support.agents.api_node import NODE
 
 
 async def go_back_to_0_6(ops, schedule, *executions):
@@ -40,7 +41,7 @@ async def go_back_to_0_6(ops, schedule, *executions):
 
 
 def night(at, state):
-    first = Execution("etl-a", at, 1, "n1", ExecutionState.SUCCESS, fire=at, started=at, finished=at + 1, epoch=1)
+    first = Execution("etl-a", at, 1, NODE, ExecutionState.SUCCESS, fire=at, started=at, finished=at + 1, epoch=1)
     chain = ChainContext(at, {"etl-a": at}, shared=SharedContext("etl"))
     origin = TriggerOrigin(parents=(ParentRun("etl-a", at, status="success"),), chain=chain)
     return first, replace(first, job="etl-b", run_id=at + 2, state=state, trigger=Trigger.PARENT, origin=origin)

@@ -17,8 +17,8 @@ from dkronpy.core.related_runs.reruns import RerunError
 NODES = ["web1", "web2", "web3"]
 
 
-def repeated_on(handler_nodes, *, undoes=(), nodes=None):
-    """`patch` has failed on web3, and then its handler ran. Nothing stands for all nodes."""
+def plan(handler_nodes, *, undoes=(), nodes=None, drained=()):
+    """`patch` has failed on web3, and then its handler ran."""
     patch = Job("patch", chain="etl", first_step=True)
     back = Job("back", chain="etl", parent_job="patch", on=StepCondition.FAILURE, undoes=undoes)
     head = replace(Job("etl", steps=("patch", "back")), version=build_version(Job("etl"), [patch, back]))
@@ -28,8 +28,13 @@ def repeated_on(handler_nodes, *, undoes=(), nodes=None):
         "back": Run(Execution("back", 3, 1, node, ExecutionState.SUCCESS) for node in handler_nodes),
     }
     last = ChainTry(Execution("etl", 1, 1, steps=ChainRecord(head.version)), runs)
-    candidates = CandidateNodes([Member(name, "127.0.0.1", 8946, {}) for name in NODES], (), NODES)
-    start, _ = ChainRerun(head, {"patch": patch, "back": back}, last, "", nodes, candidates.for_job).plan()
+    candidates = CandidateNodes([Member(name, "127.0.0.1", 8946, {}) for name in NODES], drained, NODES)
+    return ChainRerun(head, {"patch": patch, "back": back}, last, "", nodes, candidates.for_job).plan()
+
+
+def repeated_on(handler_nodes, **options):
+    """Nothing stands for all nodes."""
+    start, _ = plan(handler_nodes, **options)
     return list(start.nodes["patch"].nodes) if start.nodes else []
 
 
@@ -39,7 +44,13 @@ def test_only_the_failed_nodes_repeat_a_step():
 
 def test_a_step_is_repeated_wherever_it_was_undone():
     assert repeated_on(["web1"], undoes=("patch",)) == ["web1", "web3"]
-    assert repeated_on(["proxy"], undoes=("patch",)) == []
+    assert repeated_on(["proxy"], undoes=("patch",)) == NODES
+
+
+def test_an_undone_node_that_is_drained_keeps_the_run_from_succeeding():
+    choice, warnings = plan(["proxy"], undoes=("patch",), drained={"web2"})
+    assert [(each.node, each.success) for each in choice.nodes["patch"].kept] == [("web2", False)]
+    assert "web2" in warnings[0]
 
 
 def test_the_user_chooses_if_a_handler_may_have_undone_a_success():
