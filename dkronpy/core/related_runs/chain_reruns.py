@@ -95,11 +95,11 @@ class ChainRerun:
         if self.nodes == "all" or not (names or (run is not None and run.is_complete and run.may_have_run)):
             return NodeChoice()
         results = run.node_results() if run else []
-        undoing = [handler.name for handler in self._list_handlers() if job.name in handler.undoes]
-        if undoing and not names:
-            undone = {node for name in undoing for node in self.last.nodes_of(name)}
-            if not undone <= self.last.nodes_of(job.name):  # The handler ran elsewhere, so it has undone everything.
-                undone = self.last.nodes_of(job.name)
+        if (undoing := [each for each in self._list_handlers() if job.name in each.undoes]) and not names:
+            # A handler with nodes of its own may have undone the work of all, even if it ran on one of them.
+            undone = {
+                node for each in undoing for node in self.last.nodes_of(each.name if each.same_node else job.name)
+            }
             results = [replace(each, success=each.success and each.node not in undone) for each in results]
         if not names and all(result.success for result in results):
             return NodeChoice()

@@ -41,7 +41,9 @@ async def go_back_to_0_6(ops, schedule, *executions):
 
 
 def night(at, state):
-    first = Execution("etl-a", at, 1, NODE, ExecutionState.SUCCESS, fire=at, started=at, finished=at + 1, epoch=1)
+    first = Execution(
+        "etl-a", at, 1, NODE, ExecutionState.SUCCESS, fire=at, started=at, finished=at + 1, epoch=1, spool="s"
+    )
     chain = ChainContext(at, {"etl-a": at}, shared=SharedContext("etl"))
     origin = TriggerOrigin(parents=(ParentRun("etl-a", at, status="success"),), chain=chain)
     return first, replace(first, job="etl-b", run_id=at + 2, state=state, trigger=Trigger.PARENT, origin=origin)

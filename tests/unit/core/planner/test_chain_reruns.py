@@ -17,10 +17,10 @@ from dkronpy.core.related_runs.reruns import RerunError
 NODES = ["web1", "web2", "web3"]
 
 
-def plan(handler_nodes, *, undoes=(), nodes=None, drained=()):
+def plan(handler_nodes, *, undoes=(), nodes=None, drained=(), same_node=False):
     """`patch` has failed on web3, and then its handler ran."""
     patch = Job("patch", chain="etl", first_step=True)
-    back = Job("back", chain="etl", parent_job="patch", on=StepCondition.FAILURE, undoes=undoes)
+    back = Job("back", chain="etl", parent_job="patch", on=StepCondition.FAILURE, undoes=undoes, same_node=same_node)
     head = replace(Job("etl", steps=("patch", "back")), version=build_version(Job("etl"), [patch, back]))
     states = [ExecutionState.SUCCESS, ExecutionState.SUCCESS, ExecutionState.FAILED]
     runs = {
@@ -43,8 +43,8 @@ def test_only_the_failed_nodes_repeat_a_step():
 
 
 def test_a_step_is_repeated_wherever_it_was_undone():
-    assert repeated_on(["web1"], undoes=("patch",)) == ["web1", "web3"]
-    assert repeated_on(["proxy"], undoes=("patch",)) == NODES
+    assert repeated_on(["web1"], undoes=("patch",), same_node=True) == ["web1", "web3"]
+    assert repeated_on(["web1"], undoes=("patch",)) == NODES
 
 
 def test_an_undone_node_that_is_drained_keeps_the_run_from_succeeding():
