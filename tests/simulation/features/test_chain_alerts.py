@@ -14,7 +14,7 @@ from dkronpy.core.model.outage import NotifyEvent, NotifySettings, OutageKind, U
 from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch
-from dkronpy.core.values.units import HOUR, MINUTE
+from dkronpy.core.values.units import HOUR, MINUTE, SECOND
 from dkronpy.features.alerts.model.channel import RoutingRule
 from dkronpy.storage.catalog.keys import Keys, encode
 from dkronpy.storage.store.contract import Put
@@ -251,6 +251,10 @@ def test_a_run_of_a_later_step_does_not_resolve_the_failure() -> None:
 def test_the_failure_of_a_handler_is_over_when_the_chain_works_without_it() -> None:
     world = Pipeline(report={"on": StepCondition.FAILURE})
     world.hour("load", "report")
+    world.failing.clear()
+    world.trigger("etl")
+    world.run(5 * SECOND)
+    assert not world.store.states["etl-report"].outage.is_broken(), "without waiting for the next messages"
     world.hour()
     assert sorted(world.problems()) == [
         (f"etl-{name}", FAILED, ended) for name in ("load", "report") for ended in (False, True)

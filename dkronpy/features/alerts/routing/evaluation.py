@@ -18,10 +18,9 @@ from dkronpy.core.values.units import DAY, TimeNs
 from dkronpy.features.alerts.model.notification import NotificationSubject
 from dkronpy.features.alerts.model.silence import Silence
 from dkronpy.features.alerts.routing.blocked import find_informed, with_blocked_outage
-from dkronpy.features.alerts.routing.chains import is_needless_handler, without_outage_of_disabled_chain
-from dkronpy.features.alerts.routing.failed_work import as_working
+from dkronpy.features.alerts.routing.chains import without_outage_of_disabled_chain
 from dkronpy.features.alerts.routing.next_run import ON_REQUEST, NextRuns
-from dkronpy.features.alerts.routing.outages import drop_lapsed_work, record_success
+from dkronpy.features.alerts.routing.outages import drop_lapsed_work, resolve_needless_handler
 from dkronpy.features.alerts.state import recipients
 from dkronpy.features.alerts.state.alerts import AlertState
 from dkronpy.features.alerts.state.chains import list_reporting_steps, list_stand_ins
@@ -52,8 +51,7 @@ class JobEvaluation:
         self._urgent = alerts.scheduler.is_urgent(self._job)
         self.state = alerts.scheduler.state(name) if known is None else with_blocked_outage(alerts, known, batch.id)
         self.state, self.next_evaluation = drop_lapsed_work(alerts, self.state, name)
-        if is_needless_handler(alerts.scheduler, self._job, self.state.outage):
-            self.state = record_success(alerts, as_working(self.state), name)
+        self.state = resolve_needless_handler(alerts, self.state, name)  # The last leader may not have got to it.
         self.state = without_outage_of_disabled_chain(alerts.scheduler, self._job, self.state)
         self.watched = False
         """Whether the job's next failure needs another evaluation, for its own sake or for its dependents."""

@@ -101,7 +101,7 @@ class AlertObserver(PlanObserver):
             return after if newest else outages.reconcile_older_run(alerts, job, run.first, state, after)
         if leaves_out_failure(alerts.scheduler, run.first, state.outage):
             return replace(state, status=alerts.scheduler.state(job.name).status)
-        alerts.pending.add(filter(alerts.pending.open_jobs.__contains__, job.steps), alerts.scheduler.now)
+        alerts.unchecked_jobs.extend(step for step in job.steps if alerts.scheduler.state(step).is_broken_or_flapping)
         if state.overlaps:
             state = replace(state, overlaps=0)
         # A run that takes too long keeps the outage open, even after a newer run has succeeded.

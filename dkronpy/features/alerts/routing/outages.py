@@ -22,7 +22,12 @@ from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.timing.fires import next_fire
 from dkronpy.core.values.units import SECOND, TimeNs, format_whole_seconds
 from dkronpy.features.alerts.routing import failed_work
-from dkronpy.features.alerts.routing.chains import find_step_outages, is_by_hand, was_ended_on_purpose
+from dkronpy.features.alerts.routing.chains import (
+    find_step_outages,
+    is_by_hand,
+    is_needless_handler,
+    was_ended_on_purpose,
+)
 from dkronpy.features.alerts.routing.next_run import NextRuns
 from dkronpy.features.alerts.routing.work import identify_work
 from dkronpy.features.alerts.state import patterns
@@ -201,6 +206,14 @@ def record_success(
     if was_notified and _is_notification_overdue(alerts, job, state, outage):
         outage = replace(outage, due=pending.due_time(now), recovery_due=0, continues=old.continues or old.due)
     return replace(state, outage=outage)
+
+
+def resolve_needless_handler(alerts: AlertState, state: JobState, name: str) -> JobState:
+    """Return the state of a broken handler as working, if its chain has worked since. Others stay as they are."""
+    job = alerts.scheduler.known_job(name)
+    if job is None or not is_needless_handler(alerts.scheduler, job, state.outage):
+        return state
+    return record_success(alerts, failed_work.as_working(state), name)
 
 
 def drop_lapsed_work(alerts: AlertState, state: JobState, job: str) -> tuple[JobState, TimeNs | None]:

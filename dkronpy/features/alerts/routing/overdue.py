@@ -56,9 +56,11 @@ def record_overdue_runs(alerts: AlertState, batch: Batch, now: TimeNs) -> None:
 
 
 def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[ExecutionKey], now: TimeNs) -> None:
-    """Record the job's overdue runs. This changes at most one record: the job's state."""
+    """Record the job's overdue runs, or that it is no longer needed. This only changes the job's state."""
     scheduler = alerts.scheduler
     paused = scheduler.is_paused
+    if (after := outages.resolve_needless_handler(alerts, before := scheduler.state(name), name)) is not before:
+        batch.set_state(scheduler.states, name, after)
     for run in _unfinished_runs(scheduler, name):
         for execution in run.executions.values():
             if execution.state.is_final or execution.reason == Reason.ROLLOUT:  # It is not late before its turn.
