@@ -12,8 +12,8 @@ def list_own_steps(chain: Chain, name: str) -> list[ChainStep]:
 
 
 def find_try(chain: Chain, name: str) -> Execution | None:
-    """Return the execution that has the outcome of the chain `name`."""
-    runs = (run for each in chain.get("chains", ()) if each["job_name"] == name for run in each["runs"])
+    """Return the execution that has the outcome of the chain `name`. A try that is only requested has none yet."""
+    runs = (run for each in chain.get("chains", ()) if each["job_name"] == name for run in each["runs"][:1])
     return next((execution for run in runs for execution in run["executions"]), None)
 
 

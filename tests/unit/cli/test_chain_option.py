@@ -46,3 +46,16 @@ def test_hidden_output_does_not_change_the_result(dkron: Dkron, server: FakeServ
     server.on("GET", "/v1/jobs/b/executions/6-1-n1/output", problem(403, "no"))
     result = dkron("job", "run", "a", "--follow", "--chain")
     assert (result.code, "output of b" in result.err) == (0, True)
+
+
+def test_a_requested_try_is_not_judged_by_the_one_before(dkron: Dkron, server: FakeServer) -> None:
+    def answer(*executions: object) -> object:
+        tries = [{"executions": executions}, {"executions": [make_execution("a", 4, state="failed", success=False)]}]
+        chains = [{"job_name": "a", "runs": tries}]
+        return {"state": "running", "ended": False, "steps": [], "truncated": False, "chains": chains}
+
+    answers = iter([answer(), answer(make_execution("a", 5))])
+    run_server(server, [])
+    server.on("GET", "/v1/jobs/a", make_job("a", steps=["a-one"]))
+    server.on("GET", "/v1/jobs/a/runs/5/chain", lambda _: next(answers))
+    assert dkron("job", "run", "a", "--wait").code == 0
