@@ -7,7 +7,8 @@ import pytest
 import yaml
 
 from tests.cluster.node.test_dialling import dkron
-from tests.support.processes import Agent
+from tests.support import forked
+from tests.support.processes import HOST, Agent
 from tests.support.waiting import until
 
 
@@ -282,15 +283,15 @@ def test_the_jobs_after_a_chain_only_count_on_request(server, apply):
     assert run_chain(server, "first", "--chain", code=5) == {"a": "success", "second": "failed"}
 
 
-def test_a_chain_is_edited_with_its_steps(server, apply, monkeypatch):
+def test_a_chain_is_edited_with_its_steps(server, apply):
     apply("{name: edited, steps: [{name: a, command: date}, {name: b, command: date, approval: admin}]}")
     dkron(server, "job", "edit", "edited", "--schedule", "@daily", "--set", "retries=2", "--set", "owner=ops")
     jobs = [server.get(f"/v1/jobs/{name}") for name in ("edited", "edited-a", "edited-b")]
     assert [(job["retries"], job["owner"]) for job in jobs] == [(0, "ops"), (2, "ops"), (2, "ops")]
     assert "it will run its 2 steps" in read(server, "job", "explain", "edited")["explanation"]
     assert "edited-a" in dkron(server, "job", "edit", "edited", "--command", "id", code=2)
-    monkeypatch.setenv("VISUAL", "sed -i -e 's/name: a$/name: c/' -e '/approval/d'")
-    dkron(server, "job", "edit", "edited")
+    editor = {"VISUAL": "sed -i -e 's/name: a$/name: c/' -e '/approval/d'"}
+    forked.dkron("job", "edit", "edited", f"--api=http://{HOST}:{server.port}", env=editor)
     dkron(server, "job", "rename", "edited", "moved")
     assert run_chain(server, "moved") == {"c": "success", "b": "success"}
     tree = dkron(server, "job", "graph", "moved", "--format", "pretty")
