@@ -19,6 +19,15 @@ def without_steps[Row: Mapping[str, Any]](jobs: Sequence[Row], other_chains: Col
     return [job for job in jobs if job.get("chain") not in chains]
 
 
+def fold_steps(jobs: Sequence[Job], other_chains: Collection[str] = ()) -> list[Job]:
+    """Like `without_steps`, but keep a step that is disabled or broken, unless the row of its chain says as much."""
+    kept = {job["name"] for job in without_steps(jobs, other_chains)}
+    for field in ("disabled", "outage"):
+        telling = {*(job["name"] for job in jobs if job.get(field)), *other_chains}
+        kept.update(job["name"] for job in jobs if job.get(field) and job.get("chain") not in telling)
+    return [job for job in jobs if job["name"] in kept]
+
+
 def describe_chain(context: CommandContext, chain: Job) -> Iterator[Detail]:
     """Yield a chain's steps, and what became of each in the newest run."""
     from dkronpy.cli.runs.chains import describe_run, fetch_newest_run

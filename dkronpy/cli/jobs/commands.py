@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.jobs.chains import describe_chain, without_steps
+from dkronpy.cli.jobs.chains import describe_chain, fold_steps, without_steps
 from dkronpy.cli.jobs.details import describe_job, describe_job_state, describe_parents, describe_placement, note_set
 from dkronpy.cli.jobs.schedules import build_fire_listing
 from dkronpy.client import ClientError, NotFound, Refused
@@ -187,10 +187,10 @@ def list_jobs(context: CommandContext, arguments: Namespace) -> None:
     empty = "No jobs match." if query else "No jobs yet. To create some: dkron apply FILE"
     jobs = context.client.jobs(query)
     if not (arguments.steps or context.output.format.is_structured):
-        jobs = without_steps(jobs)
+        jobs = fold_steps(jobs)
         if arguments.disabled == "false" and any(job.get("chain") for job in jobs):
             disabled = context.client.jobs({"disabled": "true", "scripts": "false"})
-            jobs = without_steps(jobs, [job["name"] for job in disabled])
+            jobs = fold_steps(jobs, [job["name"] for job in disabled])
     context.output.print_rows(jobs, build_job_listing(context.now), empty)
 
 

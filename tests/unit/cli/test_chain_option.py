@@ -59,3 +59,17 @@ def test_a_requested_try_is_not_judged_by_the_one_before(dkron: Dkron, server: F
     server.on("GET", "/v1/jobs/a", make_job("a", steps=["a-one"]))
     server.on("GET", "/v1/jobs/a/runs/5/chain", lambda _: next(answers))
     assert dkron("job", "run", "a", "--wait").code == 0
+
+
+def test_the_list_only_has_the_steps_whose_trouble_their_chain_does_not_show(dkron: Dkron, server: FakeServer) -> None:
+    outage = {"problem": "failed"}
+    jobs = [
+        make_job("a", steps=["a-fine", "a-off", "a-undo"]),
+        make_job("a-fine", chain="a"),
+        make_job("a-off", chain="a", disabled=True),
+        make_job("a-undo", chain="a", outage=outage),
+        make_job("b", steps=["b-load"], outage=outage),
+        make_job("b-load", chain="b", outage=outage),
+    ]
+    server.on("GET", "/v1/jobs", jobs)
+    assert [line.split("\t")[0] for line in dkron("job", "list").out.splitlines()[1:]] == ["a", "a-off", "a-undo", "b"]

@@ -431,7 +431,7 @@ def test_run_without_waiting(dkron: Dkron, server: FakeServer) -> None:
 
     assert result.code == 0
     assert mentions(result.out, "Job a…now…group 5")
-    assert [request.body for request in server.requests] == [{"env": {"A": "1", "B": "x=y"}}]
+    assert [request.body for request in server.seen("POST")] == [{"env": {"A": "1", "B": "x=y"}}]
 
 
 def test_trigger_at_a_time(dkron: Dkron, server: FakeServer) -> None:
@@ -441,7 +441,7 @@ def test_trigger_at_a_time(dkron: Dkron, server: FakeServer) -> None:
 
     assert result.code == 0
     assert mentions(result.out, "Job a…2026-11-27 04:00:00…group 5")
-    assert [request.body for request in server.requests] == [
+    assert [request.body for request in server.seen("POST")] == [
         {"at": "2026-11-27T03:00:00Z", "type": "deploy", "description": "of 1.2", "env": {"V": "1.2"}}
     ]
 

@@ -40,7 +40,7 @@ def test_the_help_is_short_unless_all_commands_are_wanted(dkron: Dkron) -> None:
         ("execution list backup", "mean --job backup?"),
         ("job list -o json", "mean --format?"),
         ("job xylophone a", "see dkron job --help"),
-        ("job delete a --force", "see dkron job delete --help"),
+        ("job delete a --recursive", "see dkron job delete --help"),
         ("restored", "see dkron help --all"),
     ],
 )
@@ -60,7 +60,7 @@ def test_hints(dkron: Dkron, server: FakeServer, line: str, hint: str) -> None:
 )
 def test_run_takes_a_job_or_a_subcommand(dkron: Dkron, server: FakeServer, line: str, path: str) -> None:
     dkron(*line.split())
-    assert server.requests[0].path == path
+    assert server.requests[-1].path == path
 
 
 def test_job_kill_goes_on_after_an_execution_that_has_just_ended(dkron: Dkron, server: FakeServer) -> None:

@@ -165,7 +165,7 @@ def test_a_job_is_only_split_into_steps_if_one_of_them_takes_its_place(client, a
     apply("name: etl\nschedule: '@daily'\ncommand: x")
     assert (apply(CHAIN).code, len(client.jobs())) == (2, 1)
     assert "new\trenamed" in apply(CHAIN.replace("name: etl", "name: new\nrenamed_from: etl"), "--dry-run").out
-    assert apply("name: etl\ndepends_on: etl\nsteps: [{name: after, command: x}]", "--strict", "--dry-run").code == 0
+    assert apply("name: etl\ndepends_on: etl\nsteps: [{name: after, command: x}]", "--strict", "--dry-run").code == 2
     assert apply(CHAIN.replace("name: extract", "name: extract\n    renamed_from: etl")).code == 0
     assert [job["name"] for job in client.jobs()] == ["etl", "etl-extract", "etl-load", "etl-undo"]
     assert apply("name: etl\nrenamed_from: etl-load\nschedule: '@daily'\ncommand: x").code == 0
