@@ -40,6 +40,7 @@ from dkronpy.core.model.runs.execution import Execution, ExecutionState
 from dkronpy.core.planner.missing_nodes import is_node_away
 from dkronpy.core.values.times import format_rfc3339
 from dkronpy.core.values.units import DurationNs, parse_duration
+from dkronpy.storage.catalog.chain_runs import load_open_run
 from dkronpy.storage.catalog.chains import list_heads
 from dkronpy.storage.catalog.job_names import resolve_job_name, state_of
 from dkronpy.storage.catalog.mirror import Mirror
@@ -228,6 +229,13 @@ class ExecutionRoutes(ContextResource, tag="executions"):
             raise responses.HttpError(409, f"the execution has already ended: {execution.state}")
         if execution.reported:
             raise responses.HttpError(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
+        if execution.steps is not None and execution.steps.stop:
+            steps = filter(
+                self._visibility_of(request).sees, load_open_run(self._mirror, execution).list_owed_handlers()
+            )
+            if (handler := next(steps, None)) is not None:
+                fix = f"to end that as well, use dkron job kill {handler}"
+                raise responses.HttpError(409, f"the run was killed before, and waits for {handler}: {fix}")
         await self._catalog.requests.kill(execution.key, by=author_of(request))
         return describe_execution(execution, None)
 

@@ -71,7 +71,7 @@ class RunSeries:
     def latest_of(self, run: Run) -> Run:
         """Return the run that shows how far this run's work has come. A rerun that was skipped, or had other values,
         shows nothing."""
-        repeats = (one for one in reversed(self.repeats_of(run)) if _has_same_values(run, one))
+        repeats = (one for one in reversed(self.repeats_of(run)) if one.first.has_values_of(run.first))
         return next((one for one in repeats if one.may_have_run or not one.first.rerun_of), run)
 
     def newest_open_failure(self) -> Run | None:
@@ -102,12 +102,6 @@ class RunSeries:
             )
         was_just_paused = run.first.reason == Reason.PAUSED and run is self._runs[-1]
         return (run.first.counts_as_missed or was_just_paused) and not run.first.rerun_of
-
-
-def _has_same_values(run: Run, other: Run) -> bool:
-    """A variable that only one of them has says nothing: the record of a skipped fire has none, and parameters come
-    and go."""
-    return all(other.env.get(name, value) == value for name, value in run.env.items())
 
 
 def _work_of(run: Run) -> tuple[TimeNs, frozenset[str]]:

@@ -606,6 +606,11 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Whether the run is a rerun or part of a backfill, or a step after one of these."""
         return self.origin is not None and self.chain.past_time != 0
 
+    def has_values_of(self, other: Execution) -> bool:
+        """A variable that only one of them has says nothing: the record of a skipped fire has none, and parameters come
+        and go."""
+        return all(self.env.get(name, value) == value for name, value in other.env.items())
+
     @property
     def rerun_of(self) -> int:
         """The `run_id` of the run that this one repeats, or 0."""

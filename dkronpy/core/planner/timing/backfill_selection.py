@@ -136,7 +136,11 @@ class _FireIndex:
             return BackfillOmission.IN_FLIGHT
         if policy is BackfillPolicy.ALL:
             return None
-        if any(run.status() is JobStatus.SUCCESS for run in runs) and not any(step.has_failed for step in steps):
+        first = min(runs, key=lambda run: run.run_id, default=None)
+        successes = [
+            run for run in runs if first and run.status() is JobStatus.SUCCESS and run.first.has_values_of(first.first)
+        ]
+        if any(run.first.steps or not any(step.has_failed for step in steps) for run in successes):
             return BackfillOmission.SUCCEEDED
         if runs:
             return None if policy is BackfillPolicy.FAILED else BackfillOmission.FAILED

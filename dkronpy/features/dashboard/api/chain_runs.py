@@ -91,12 +91,12 @@ class ChainRunRoutes(ContextResource, tag="executions"):
     ) -> AsyncIterator[tuple[Execution, ChainTry]]:
         """Yield the first and the newest try of each run, the newest run first."""
         reader = ChainTryReader(self._context)
-        reruns: dict[int, Execution] = {}
+        reruns: list[Execution] = []
         if until is not None:
             later, _ = await self._executions.newest(
                 ExecutionQuery(job=head.name, since=until + 1), MAX_SEARCHED_EXECUTIONS
             )
-            reruns = {each.rerun_of: each for each in reversed(later) if _replaces_try(each)}
+            reruns += (each for each in later if each.rerun_of)
         oldest = until
         for name in (head.name, head.steps[0]):  # Before 0.7.0, only the steps had runs.
             while limit and (
@@ -107,9 +107,9 @@ class ChainRunRoutes(ContextResource, tag="executions"):
                         return
                     oldest = run.run_id - 1
                     if run.rerun_of:
-                        reruns |= {run.rerun_of: run} if _replaces_try(run) and run.rerun_of not in reruns else {}
+                        reruns.append(run)
                         continue
-                    last = reruns.get(run.run_id, run)
+                    last = next((each for each in reruns if _replaces(each, run)), run)
                     if last.job != head.name:
                         found = await read_former_try(RelatedRunReader(self._context), head, name, run.run_id)
                     else:
@@ -137,5 +137,7 @@ class ChainRunRoutes(ContextResource, tag="executions"):
         )
 
 
-def _replaces_try(run: Execution) -> bool:
-    return bool(run.rerun_of) and (run.steps is not None or run.is_waiting) and run.shared is None
+def _replaces(rerun: Execution, run: Execution) -> bool:
+    """A rerun that was skipped, or had other values, says nothing about the run."""
+    has_begun = rerun.steps is not None or rerun.is_waiting
+    return rerun.rerun_of == run.run_id and has_begun and rerun.shared is None and rerun.has_values_of(run)

@@ -101,11 +101,29 @@ async def test_a_dry_run_does_not_hide_the_failed_night(ops):
 
 
 @scenario
+async def test_a_rerun_with_other_values_leaves_the_night_failed(ops):
+    ops.results["b"] = Result.FAILED
+    await ops.apply("a", "b", schedule="0 * * * * *", parameters=[{"name": "DRY_RUN", "default": "no"}])
+    while len(ops.ran) < 2:
+        await asyncio.sleep(1)
+    await asyncio.sleep(2)
+    ops.results.clear()
+    await ops.post("/v1/jobs/etl/rerun", {"parameters": {"DRY_RUN": "yes"}})
+    await asyncio.sleep(3)
+    [night] = (await ops.get("/v1/chain-runs?job=etl"))["etl"]["runs"]
+    chosen = await ops.post("/v1/jobs/etl/backfill", {"from": night["time"], "policy": "failed", "dry_run": True})
+    assert (await ops.outcomes(), night["state"], chosen["fires"]) == (["failed", "success"], "failed", [night["time"]])
+
+
+@scenario
 async def test_a_chain_that_owes_a_clean_up_is_only_deleted_after_a_kill(ops):
     await ops.apply(*SERVICE)
     run_id = await ops.run(1.5)
     assert "dkron job kill etl" in (await ops.call("DELETE", "/v1/jobs/etl")).body["detail"]
     await ops.post(f"/v1/jobs/etl/executions/{run_id}-1/kill")
+    await asyncio.sleep(0.5)
+    again = await ops.call("POST", f"/v1/jobs/etl/executions/{run_id}-1/kill")
+    assert "dkron job kill etl-start" in again.body["detail"]
     await asyncio.sleep(2)
     assert (ops.ran, await ops.outcomes()) == (["stop", "work", "start"], ["cancelled"])
     (await ops.call("DELETE", "/v1/jobs/etl")).require()
