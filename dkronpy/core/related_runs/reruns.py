@@ -84,7 +84,7 @@ class RunSeries:
         for run in self._runs:
             has_failed = self._has_failed(run)
             first = run.first
-            is_variant = broken is not None and not _has_same_values(broken, run)
+            is_variant = broken is not None and not run.first.has_values_of(broken.first)
             if broken is not None and (first.chain.by_hand or (is_variant and first.chain.rerun_at)):
                 if not is_variant or found is broken:
                     continue

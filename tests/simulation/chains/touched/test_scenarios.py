@@ -1,6 +1,7 @@
 """What an operator does with a chain, on the real API and leader."""
 
 import asyncio
+import time
 
 from dkronpy.client.short_form import Part, expand_in_file
 from tests.simulation.chains.touched.cluster import Cluster
@@ -104,9 +105,7 @@ async def test_a_dry_run_does_not_hide_the_failed_night(ops):
 async def test_a_rerun_with_other_values_leaves_the_night_failed(ops):
     ops.results["b"] = Result.FAILED
     await ops.apply("a", "b", schedule="0 * * * * *", parameters=[{"name": "DRY_RUN", "default": "no"}])
-    while len(ops.ran) < 2:
-        await asyncio.sleep(1)
-    await asyncio.sleep(2)
+    await asyncio.sleep(63 - time.time() % 60)
     ops.results.clear()
     await ops.post("/v1/jobs/etl/rerun", {"parameters": {"DRY_RUN": "yes"}})
     await asyncio.sleep(3)
