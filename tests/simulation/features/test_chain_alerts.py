@@ -11,6 +11,7 @@ from dkronpy.core.model.job import ApprovalPolicy, Concurrency, Job
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.outage import NotifyEvent, NotifySettings, OutageKind, Urgency
+from dkronpy.core.model.parameter import Parameter
 from dkronpy.core.model.records import ApprovalAnswer
 from dkronpy.core.model.runs.execution import ExecutionState, Reason
 from dkronpy.core.planner.batch import Batch
@@ -133,6 +134,21 @@ def test_acknowledging_the_chain_stops_the_reminders_of_its_step_until_it_works(
     world.hour()
     assert world.said() == [STEP_FAILED, STEP_WORKS]
     assert not world.store.silences
+
+
+@pytest.mark.parametrize("acknowledged", ["etl", "etl-load"])
+@pytest.mark.parametrize("is_late", [False, True])
+def test_an_acknowledged_request_lapses_for_the_chain_and_its_step(acknowledged: str, is_late: bool) -> None:
+    world = Pipeline(every={"parameters": (Parameter("REGION", default="north"),)})
+    world.failing = {"etl-load"}
+    world.trigger("etl", env={"REGION": "typo"})
+    world.wait(5 * MINUTE)
+    if is_late:
+        world.hour()
+    assert world.status() is world.status("etl-load") is JobStatus.FAILED
+    world.silence(jobs=(acknowledged,), taken=True, until_success=True, until=world.now + 9 * HOUR)
+    world.hour()
+    assert world.status() is world.status("etl-load") is JobStatus.SUCCESS
 
 
 def test_the_steps_of_an_urgent_chain_are_urgent() -> None:

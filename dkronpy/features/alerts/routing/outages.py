@@ -32,6 +32,7 @@ from dkronpy.features.alerts.routing.next_run import NextRuns
 from dkronpy.features.alerts.routing.work import identify_work
 from dkronpy.features.alerts.state import patterns
 from dkronpy.features.alerts.state.alerts import AlertState
+from dkronpy.features.alerts.state.chains import list_reporting_steps
 from dkronpy.features.alerts.state.patterns import FLAPPING_WINDOW_NS, LONG_OUTAGE_FAILURES, flapping_problem
 from dkronpy.features.alerts.state.timing import MESSAGE_SPACING_NS, meets_threshold
 
@@ -221,8 +222,12 @@ def drop_lapsed_work(alerts: AlertState, state: JobState, job: str) -> tuple[Job
     if (outage := state.outage) is None or outage.ended or not outage.work:
         return state, None
     now = alerts.scheduler.now
-    silences = alerts.pending.silence_index.of_job(job).values()
+    definition = alerts.scheduler.known_job(job) or Job(job)
+    silences = [one for name in (job, definition.chain) for one in alerts.pending.silence_index.of_job(name).values()]
     times = {one: failed_work.find_lapse_time(one, silences) for one in outage.work}
+    steps = [alerts.scheduler.state(name).outage for name in list_reporting_steps(definition, outage)]
+    if times[outage.work[-1]] and steps and all(each and each.ended and each.spares_schedule for each in steps):
+        times[outage.work[-1]] = now  # The failure of a chain lapses with that of its steps.
     left = {one: time for one, time in times.items() if time is None or time > now}
     if not left:
         return record_success(alerts, failed_work.as_working(state), job), None
