@@ -16,7 +16,8 @@ def describe_additions(job: Job, as_written: Job, named: Container[str], old: Jo
         if text == written or (old is not None and text == old.executor_config.get(option)):
             continue
         if written is None:
-            yield f"it gets the default {option}: {text}. To do without, write {option}: null"
+            opposite = "false" if text == "true" else "null"
+            yield f"it gets the default {option}: {text}. To do without, write {option}: {opposite}"
         elif names := sorted({*find_variable_names(text)} - {*find_variable_names(written)}):
             yield f"each run fills in {', '.join(names)} in its {option}. To keep the text, write intended: [{option}]"
 

@@ -29,8 +29,42 @@ _dkron_stop() {
 }
 trap '{ _dkron_stop $? $LINENO "$BASH_COMMAND" "${PIPESTATUS[@]}" || :; } 9>&2 2>/dev/null' ERR"""
 """`%s` writes the report. The loop leaves the files that the text has sourced. The trap stays out of `set -x`."""
-_REMOTE_BASH_PROLOGUE: Final = _BASH_PROLOGUE % (
-    f"command=${{command%%[[:space:]=]*}}; ((BASH_SUBSHELL)) || echo {_REPORT} >&9"
+_BROKEN_PIPE_GUARD: Final = r"""
+_dkron_line=0 _dkron_command= _dkron_lax= _dkron_seen= _dkron_parts=()
+_dkron_question='?(L*([A-Z_])=*([! ]) )*([a-z/])grep?( *) -@(*([a-zA-Z])q|-quiet|-silent)*'
+_dkron_check() {
+  local part last=0 other=
+  for part in "${_dkron_parts[@]}"; do case $part in 0) ;; 141) last=141;; *) last=$part other=1; esac; done
+  [[ $last = 141 && $- = *e* && -o pipefail && ${2:0:200} != "$_dkron_command" ]] || return 0
+  case $1$other:$2 in 141*:true|141*::|141:*'$?'*|141:*PIPESTATUS*) ;; *) return 1; esac
+}
+_dkron_watch() {
+  if [[ ${_dkron_parts[*]} != *141* ]]; then _dkron_seen=
+  elif [[ ${_dkron_parts[*]} != "$_dkron_seen" ]]; then
+    _dkron_seen=${_dkron_parts[*]}; _dkron_check "$1" "$3" || return
+  fi
+  [[ ! $_dkron_lax ]] || { _dkron_lax=; set -o pipefail; }
+  _dkron_line=$2 _dkron_command=${3:0:200}
+  case $_dkron_command in
+    trap*RETURN*) trap - DEBUG; set +T;;
+    *grep\ *) if [[ -o pipefail && $_dkron_command = $_dkron_question ]]; then _dkron_lax=1; set +o pipefail; fi
+  esac
+}
+set -T
+trap '{ _dkron_last=("$?" "$_") _dkron_parts=("${PIPESTATUS[@]}"); '\
+'_dkron_watch "$_dkron_last" "$LINENO" "$BASH_COMMAND" "${_dkron_last[1]}"; } 2>/dev/null || '\
+'{ _dkron_stop 141 "$_dkron_line" "$_dkron_command" "${_dkron_parts[@]}"; exit 141; } 9>&2 2>/dev/null' DEBUG"""
+"""With `pipefail`, a reader that ends early makes its pipe false, and after `if` or before `&&` that chooses the wrong
+branch instead of stopping. So this runs before each command.
+
+- `grep -q` only answers a question, and how its writers end after a match says nothing. Its pipe has no `pipefail`.
+- Any other exit code 141 stops the text, unless the next command drops or reads the code. A command that seems to
+  repeat the last one is in a trap, which may finish. Bash keeps `PIPESTATUS` for a while, hence `_dkron_seen`.
+- `set -T` takes this into functions, but also a RETURN trap, which must stay out of them.
+- The last argument of `_dkron_watch` restores `$_`."""
+_REMOTE_BASH_PROLOGUE: Final = (
+    _BASH_PROLOGUE % f"command=${{command%%[[:space:]=]*}}; ((BASH_SUBSHELL)) || echo {_REPORT} >&9"
+    + _BROKEN_PIPE_GUARD
 )
 """The output only gets the program's name, because a command in `eval` has the values of its variables."""
 _NO_PIPEFAIL_NOTE: Final = (
@@ -57,7 +91,8 @@ def build_bash_prologue(report_file: str) -> str:
     failure in a subshell, which may be the cause, and then the one that has stopped the text."""
     path = shlex.quote(report_file)
     write = f"if ((BASH_SUBSHELL)); then echo {_REPORT} >|{path}; else echo {_REPORT} >>{path}; fi"
-    return _BASH_PROLOGUE % f"command=${{command:0:200}}; command=${{command%%$'\\n'*}}; {write}"
+    report = f"command=${{command:0:200}}; command=${{command%%$'\\n'*}}; {write}"
+    return _BASH_PROLOGUE % report + _BROKEN_PIPE_GUARD
 
 
 def build_sh_prologue(text: str) -> str:

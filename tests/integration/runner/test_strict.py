@@ -14,7 +14,10 @@ from tests.integration.runner.conftest import Agent, fifo, release
 from tests.integration.runner.test_scripts import as_root
 from tests.support.waiting import eventually
 
-PIPE_ADVICE = "The next command had stopped reading, as head does. To allow that, add || test $? = 141 after the pipe"
+PIPE_ADVICE = (
+    "A later command had stopped reading, as head does. To allow that, write each one before it as "
+    "{ COMMAND || test $? = 141; }"
+)
 STOPS = {
     ": a\nsh -c 'exit 3' | gzip >/dev/null\necho on": (
         "line 2 failed with exit code 3 in `sh -c 'exit 3'`: sh -c 'exit 3' | gzip >/dev/null"
@@ -32,6 +35,22 @@ STOPS = {
     "set -ux; IFS=:\ntrue | true\n[[ a = b ]]\necho on": "line 3 failed with exit code 1: [[ a = b ]]",
     'v=hunter2\neval "false $v"\necho on': 'line 2 failed with exit code 1: eval "false $v"',
     "yes | head -n0\necho on": f"line 1 failed with exit code 141 in `yes`: yes | head -n0. {PIPE_ADVICE}",
+    **{
+        f":\n{line}\necho on": f"line 2 failed with exit code 141 in `yes`: {line}. {PIPE_ADVICE}"
+        for line in (
+            "if yes | head -n0; then :; else echo on; fi",
+            "if ! yes | head -n0; then :; fi",
+            "yes | head -n0 && echo a",
+            "yes | head -n0 || echo on",
+        )
+    },
+    "false | yes | head -n0 || test $? = 141\necho on": (
+        "line 1 failed with exit code 1 in `false`: false | yes | head -n0 || test $? = 141"
+    ),
+    "false | { yes || test $? = 141; } | head -n0\necho on": (
+        "line 1 failed with exit code 1 in part 1 of the pipe: false | { yes || test $? = 141; } | head -n0"
+    ),
+    "yes | grep -q y\nfalse | cat\necho on": "line 2 failed with exit code 1 in `false`: false | cat",
     "yes | false\necho on": "line 1 failed with exit code 1 in `false`: yes | false",
 }
 STOPS_ON_NODE = {
@@ -46,6 +65,15 @@ STOPS_ON_NODE = {
 SUCCESSES = {
     "set -euo pipefail\nif [[ a = a ]]; then echo $LINENO; fi": "2",
     "yes | head -n1 || test $? = 141\nv=$(yes | head -n1) || test $? = 141\necho $v": "y\ny",
+    "{ yes || test $? = 141; } | { cat || test $? = 141; } | head -n1": "y",
+    "if ! { yes || test $? = 141; } | head -n1; then echo no; fi": "y",
+    "yes | head -n1 || true\nv=$(yes | head -n1 || :)\nyes | head -n0 || c=$?\necho $v $c": "y\ny 141",
+    "set +o pipefail\nyes | grep -q y\nyes | head -n1 && false | cat": "y",
+    "if yes | grep -qx y; then echo a | cat; fi\nif ! yes | grep -Fiq y; then echo b; fi": "a",
+    "has() { yes | cat | grep --quiet $1; }\nhas y && echo $(has y && echo a) || true": "a",
+    "if (trap '' PIPE; yes 2>&-) | LC_ALL=C grep -E -q y; then echo a; fi": "a",
+    "set -u; IFS=\n: a b && echo $_\nf() { echo c; }\nf 2>&-": "b\nc",
+    "g() { :; }\nf() { trap 'echo b' RETURN; g; echo a; }\nf": "a\nb",
     "false || true\nset +e\nfalse\necho $?": "1",
     "echo a$(false)\nenv | grep -c -e DKRON_STRICT= -e DKRON_TEXT= || :": "a\n0",
 }
@@ -105,6 +133,12 @@ def test_a_shell_without_pipefail_stops_and_says_what_it_lacks(tmp_path: Path) -
 )
 async def test_other_texts_go_on(agent: Agent, config: dict[str, str]) -> None:
     assert (await agent.run(**config)).tail == b"on\n"
+
+
+def test_a_broken_pipe_runs_the_traps_of_the_text() -> None:
+    traps = "trap 'echo a; echo b' ERR; trap 'echo c; echo d' EXIT\n"
+    assert run_remotely(f"{traps}yes | head -n0\necho on") == (141, "a\nb\nc\nd\n")
+    assert run_remotely(f"{traps}yes | head -n0 || echo on")[1].endswith(")\nc\nd\n")
 
 
 async def test_a_script_is_still_the_main_program(agent: Agent) -> None:

@@ -17,10 +17,12 @@ _REPORT_PATTERN: Final = re.compile(
 _EXPLANATION_PATTERN: Final = re.compile(r"(?:line \d+|a command) failed with exit code ")
 _REDIRECTION_PATTERN: Final = re.compile(r"\d?[<>]|&>")
 _BLOCK_START_PATTERN: Final = re.compile(r"(?:while|until|for|if|case)\s")
+_CONDITION_PATTERN: Final = re.compile(r"^(?:(?:if|elif|!) )+")
 _BLOCK_ENDS: Final = ("}", "done", "fi", "esac")
 _BROKEN_PIPE: Final = 128 + signal.SIGPIPE
 _BROKEN_PIPE_ADVICE: Final = (
-    f"The next command had stopped reading, as head does. To allow that, add || test $? = {_BROKEN_PIPE} after the pipe"
+    "A later command had stopped reading, as head does. To allow that, write each one before it as "
+    f"{{ COMMAND || test $? = {_BROKEN_PIPE}; }}"
 )
 
 
@@ -61,7 +63,7 @@ def explain_stop(text: str, reports: str) -> str:
         part = pipeline[report.culprit]
         number = _line_of(text, part.start)
         lines = text.split("\n")[_line_of(text, pipeline[0].start) - 1 : _line_of(text, pipeline[-1].end)]
-        command, shown = _tidy(text[part.start : part.end]), _tidy("\n".join(lines))
+        command, shown = _CONDITION_PATTERN.sub("", _tidy(text[part.start : part.end])), _tidy("\n".join(lines))
         is_whole = command == shown or shown.partition("=")[2] == f"$({command})"
         place = "" if is_whole else f" in `{_shorten(command, 60)}`"
     else:
@@ -69,7 +71,7 @@ def explain_stop(text: str, reports: str) -> str:
         shown = _tidy("".join(text.split("\n")[number - 1 : number]))
         place = f" in part {report.culprit + 1} of the pipe" if len(report.parts) > 1 else ""
     if code == _BROKEN_PIPE:
-        return f"line {number} failed with exit code {code}{place}: {_shorten(shown, 85)}. {_BROKEN_PIPE_ADVICE}"
+        return f"line {number} failed with exit code {code}{place}: {_shorten(shown, 70)}. {_BROKEN_PIPE_ADVICE}"
     # grep says nothing itself, and it is the most common reason why a script that used to go on stops.
     has_no_match = code == 1 and pipeline and text.startswith(("grep ", "egrep "), pipeline[report.culprit].start)
     result = "exit code 1 (grep found no line)" if has_no_match else describe_exit_code(code)
