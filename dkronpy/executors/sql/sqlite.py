@@ -19,6 +19,9 @@ from dkronpy.util.tasks import shielded
 
 _BUSY_TIMEOUT_SECONDS: Final = 10
 _NUMBER_PATTERN: Final = re.compile(r"0|-?[1-9][0-9]*|-?(?:[1-9][0-9]*|0(?!\.0000))\.[0-9]*[1-9]")
+_DIGITS_PATTERN: Final = re.compile(r"[-+]?(?:[0-9]++\.?[0-9]*+|\.[0-9]++)")
+_ORDER_BEFORE_PATTERN: Final = re.compile(r"(?i)(?:(?<![-<>])[<>]=?|\bbetween(?:\s++\S++\s++and)?)\s*+\Z")
+_ORDER_AFTER_PATTERN: Final = re.compile(r"(?i)\s*+(?:[<>](?![<>])|(?:not\s++)?between\b)")
 _MAX_NUMBER_CHARS: Final = 15
 """SQLite writes a number with at most this many digits."""
 
@@ -51,7 +54,22 @@ def _open(name: str) -> sqlite3.Connection:
 def _mark(parameter: SqlParameter) -> str:
     """SQLite has functions in place of `date '…'` and the like."""
     function = parameter.cast if parameter.cast in ("date", "time") else "datetime"
+    if parameter.cast == "numeric":
+        return "CAST(? AS NUMERIC)"
     return f"{function}(?)" if parameter.cast else f"?{parameter.suffix}"
+
+
+def _with_ordered_numbers(statement: Statement) -> Statement:
+    """Make a number of each text that reads as one, if the statement asks whether it is more or less than something."""
+    parameters = [*statement.parameters]
+    for index, each in enumerate(parameters):
+        if each.is_quoted or each.type not in ("", "string") or not _DIGITS_PATTERN.fullmatch(each.value or ""):
+            continue
+        before = "?".join(statement.parts[max(index - 1, 0) : index + 1])[-100:]
+        if _ORDER_BEFORE_PATTERN.search(before) or _ORDER_AFTER_PATTERN.match(statement.parts[index + 1]):
+            untyped = each._replace(type="")
+            parameters[index] = untyped._replace(cast="numeric") if isinstance(_to_value(untyped), str) else untyped
+    return statement._replace(parameters=parameters)
 
 
 def _to_value(parameter: SqlParameter) -> str | float | None:
@@ -81,7 +99,7 @@ class _SqliteTransaction(SqlTransaction):
             raise
 
     async def execute(self, statement: Statement) -> RowResult | ChangeCount:
-        cursor = self._cursor
+        cursor, statement = self._cursor, _with_ordered_numbers(statement)
         sql = statement.render(lambda index: _mark(statement.parameters[index]))
         values = [*map(_to_value, statement.parameters)]
         try:

@@ -3,13 +3,16 @@
 import re
 from collections.abc import Callable, Sequence
 from decimal import Decimal
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from dkronpy.core.values import layouts
 from dkronpy.core.values.filling import Values
 from dkronpy.core.values.placeholders import PLACEHOLDER_PATTERN, without_placeholders
 from dkronpy.core.values.places import NULL_TYPE, is_json
+from dkronpy.executors.sql.lists import is_list_item, read_items
 from dkronpy.executors.sql.quoting import Dialect, fill_secrets
+
+_VALUES_PATTERN: Final = re.compile(r"(?i)\bvalues\s*+\(")
 
 
 class SqlParameter(NamedTuple):
@@ -53,6 +56,18 @@ class SqlParameter(NamedTuple):
         texts = (self._escape(each.text) for each in found)
         return self._replace(value=PLACEHOLDER_PATTERN.sub(lambda _: next(texts), self.template))
 
+    def bind_items(self, values: Values) -> list[SqlParameter]:
+        """Return a parameter for each item that this one stands for in `IN (…)`. Raises ValueError."""
+        match = PLACEHOLDER_PATTERN.fullmatch(self.template)
+        if match and (items := read_items(values.find(match), match[0], is_quoted=self.is_quoted)):
+            return [self._replace(value=item.text, type=item.type, is_quoted=item.type == "string") for item in items]
+        return [self.bind(values)]
+
+    @property
+    def is_doubtful_truth(self) -> bool:
+        """Whether the value could be meant as a boolean or as a text."""
+        return not self.is_quoted and self.type != "boolean" and (self.value or "").lower() in ("true", "false")
+
     def _escape(self, text: str) -> str:
         sign = self.like_escape
         return re.sub(f"[%_{re.escape(sign)}]", lambda match: sign + match[0], text) if sign else text
@@ -76,9 +91,21 @@ class Statement(NamedTuple):
 
     def bind(self, values: Values) -> Statement:
         """Raises ValueError."""
-        try:
-            parameters = [parameter.bind(values) for parameter in self.parameters]
-        except ValueError as error:
-            raise ValueError(f"statement: {error}") from None
-        parts = [fill_secrets(part, values.secrets, self.dialect) for part in self.parts]
-        return Statement(parts, parameters, self.dialect)
+        parts, parameters, before = [self.parts[0]], list[SqlParameter](), self.parts[0]
+        for parameter, after in zip(self.parameters, self.parts[1:], strict=True):
+            try:
+                bound = parameter.bind_items(values) if is_list_item(before, after) else [parameter.bind(values)]
+                self._require_clear_truth(bound[0], before)
+            except ValueError as error:
+                raise ValueError(f"statement: {error}") from None
+            parameters += bound
+            parts += [", "] * (len(bound) - 1) + [after]
+            before += f"?{after}"
+        return Statement([fill_secrets(part, values.secrets, self.dialect) for part in parts], parameters, self.dialect)
+
+    def _require_clear_truth(self, parameter: SqlParameter, before: str) -> None:
+        """MySQL and SQLite compare the text `true` as 0. As 1 or 0, it would be just as wrong beside a text."""
+        if self.dialect != "postgresql" and parameter.is_doubtful_truth and not _VALUES_PATTERN.search(before):
+            name = parameter.template
+            fix = f"write (lower('{name}') = 'true') for a boolean, or '{name}' for a text"
+            raise ValueError(f"{name} is true or false, but as a text, which this database would take for 0: {fix}")

@@ -236,6 +236,50 @@ async def test_a_secret_arrives_where_nothing_can_be_bound(url, capsysbinary):  
         assert await evaluate(url, "SELECT obj_description('person'::regclass)", capsysbinary) == [secrets["s"]]
 
 
+async def test_a_text_with_digits_is_ordered_as_a_number(url, capsysbinary):  # noqa: F811
+    for value, type in (("2.50", ""), ("003", ""), ("3", "string"), ("2.5", "string")):
+        for condition in ("id + 0.5 <= <V>", "<V> > id + 0.0", "id + 0.5 BETWEEN <N> AND <V>"):
+            statement = re.sub(r"<(\w)>", r"{{var: \1}}", f"SELECT id FROM person WHERE {condition} ORDER BY id")
+            assert await query(url, statement, capsysbinary, {"V": type}, V=value, N="0.0") == [{"id": 1}, {"id": 2}]
+
+
+async def test_a_list_is_the_items_of_in(url, capsysbinary):  # noqa: F811
+    for condition, value, type, ids in (
+        ("id NOT IN (<V>)", "[1,3]", "json", [2]),
+        ("id in ( <V> )", "[1, 3]", "", [1, 3]),
+        ("id IN (<N>, <V>) AND id > <N> - 2", "[1]", "json", [1, 2]),
+        ("name IN ('<V>')", '["Ada","it\'s, ?"]', "json", [1]),
+        ("name IN ('<V>')", "Ada,Zoë", "string", []),
+        ("id IN (<V>)", "3", "", [3]),
+    ):
+        statement = re.sub(r"<(\w)>", r"{{var: \1}}", f"SELECT id FROM person WHERE {condition} ORDER BY id")
+        rows = await query(url, statement, capsysbinary, {"V": type}, V=value, N="2")
+        assert [row["id"] for row in rows] == ids, condition
+
+
+async def test_what_is_no_list_of_values_deletes_nothing(url, capsysbinary):  # noqa: F811
+    for value in ("1,3", "1 3", "1\n3", "", "[]", "[[1]]", "[1,null]", '{"a":1}'):
+        with pytest.raises(Failed, match=r"IN \(…\).*: give it"):
+            await query(url, DELETE + " id NOT IN ({{var: V}})", capsysbinary, {"V": "json" * ("{" in value)}, V=value)
+    assert await evaluate(url, "SELECT id FROM person ORDER BY id", capsysbinary) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("url", [*SQLITE, *MYSQL], indirect=True)
+async def test_the_advice_for_true_as_a_text(url, capsysbinary):  # noqa: F811
+    await query(url, "CREATE TABLE flag (word TEXT, truth BOOLEAN)", capsysbinary)
+    await query(
+        url, "INSERT INTO flag VALUES ({{var: A}}, true), ({{var: B}}, false)", capsysbinary, A="true", B="false"
+    )
+    for value in ("true", "false"):
+        with pytest.raises(Failed) as failure:
+            await query(url, "DELETE FROM flag WHERE truth = {{var: V}}", capsysbinary, V=value)
+        advice = re.search("write (.+) for a boolean, or (.+) for a text", str(failure.value))
+        for condition in (f"truth = {advice[1]}", f"word = {advice[2]}"):
+            assert await query(url, f"SELECT word FROM flag WHERE {condition}", capsysbinary, V=value) == [
+                {"word": value}
+            ]
+
+
 async def test_json_has_each_of_the_columns_with_one_name(url, capsysbinary):  # noqa: F811
     statement = "SELECT a.id, b.id, 7 AS id_2 FROM person a JOIN person b ON b.id = 3 WHERE a.id = 1"
     assert await query(url, statement, capsysbinary) == [{"id": 1, "id_3": 3, "id_2": 7}]
