@@ -3,7 +3,7 @@
 import pytest
 
 from dkronpy.core.model.dependency import Parent, ParentOutcome
-from dkronpy.core.model.job import Concurrency
+from dkronpy.core.model.job import Concurrency, ScheduleEntry
 from dkronpy.core.model.job_state import JobStatus
 from dkronpy.core.model.nodes.messages import ExecutionEnded
 from dkronpy.core.model.runs.execution import Execution, ExecutionState, Reason
@@ -55,6 +55,32 @@ def test_a_step_starts_only_if_its_variable_has_a_value() -> None:
     assert chain.store.states["clean"].status is JobStatus.FAILED
     chain.run("extract", data='{"batch":"42"}')
     assert len(chain.running("clean")) == 1
+
+
+@pytest.mark.parametrize(
+    ("config", "starts"),
+    [
+        ({"command": 'rm -r "cache/$REGION"'}, False),
+        ({"command": 'rm -r "cache/${REGION:-}"'}, True),
+        ({"command": 'rm -r "cache/$REGION"', "env": '{"REGION":"eu"}'}, True),
+        ({"command": 'echo "$DEEP"'}, True),
+    ],
+)
+def test_a_run_by_hand_needs_the_variable_that_all_schedules_set(config, starts) -> None:
+    chain = Chain(flush="")
+    schedules = (
+        ScheduleEntry("0 0 0 1 1 *", env={"REGION": "eu", "DEEP": "1"}),
+        ScheduleEntry("0 0 0 1 7 *", env={"REGION": "us"}),
+    )
+    chain.change(
+        "flush", executor="shell", executor_config={"shell": "true"} | config, schedule="", schedules=schedules
+    )
+    chain.trigger("flush")
+    assert bool(chain.running("flush")) == starts
+    if not starts:
+        assert "run it with --env REGION=VALUE" in results(chain, "flush")[0].error
+        chain.trigger("flush", env={"REGION": "eu"})
+        assert chain.running("flush")
 
 
 @pytest.mark.parametrize("waits", ["retry", "queue"])

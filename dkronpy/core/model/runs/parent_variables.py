@@ -20,11 +20,10 @@ _SHELL_PART_PATTERN: Final = re.compile(
     re.VERBOSE | re.DOTALL | re.MULTILINE,
 )
 """A comment, a here-document, the text of another shell, plain text, or text in double quotes."""
-_MENTION_PATTERN: Final = re.compile(
-    r"""(?P<test>(?:\[|\btest|&&|\|\||!|-[ao])[ ]+-[nzd][ ]+"?|\[[ ]+"?(?=\$\{?\w+\}?"?[ ]+\]))?
-    (?P<dollar>(?<!\\)\$[{(]?)?\b(?P<name>PARENT_\w+)(?P<default>:?[-=+])?""",
-    re.ASCII | re.VERBOSE,
-)
+_MENTION: Final = r"""(?P<test>(?:\[|\btest|&&|\|\||!|-[ao])[ ]+-[nzd][ ]+"?|\[[ ]+"?(?=\$\{?\w+\}?"?[ ]+\]))?
+    (?P<dollar>(?<!\\)\$[{(]?)?\b(?P<name>%s)(?P<default>:?[-=+])?"""
+_PARENT_MENTION_PATTERN: Final = re.compile(_MENTION % r"PARENT_\w+", re.ASCII | re.VERBOSE)
+_ANY_MENTION_PATTERN: Final = re.compile(_MENTION % r"\w+", re.ASCII | re.VERBOSE)
 _VALUE_NAME_PATTERN: Final = re.compile(r"_(DATA|PARAM)(_|$)|^PARENT_FILES_DIR$")
 
 
@@ -45,22 +44,32 @@ def names_of_parent(name: str, chain: str) -> set[str]:
 
 
 def find_parent_variables(config: Mapping[str, str]) -> ParentVariables:
-    """A variable is needed if an option expands it, as in `$PARENT_DATA_ID`, unless the job also gives it a default,
+    needed, mentioned = _find_uses(config, "PARENT_", _PARENT_MENTION_PATTERN)
+    return ParentVariables(frozenset(filter(_VALUE_NAME_PATTERN.search, needed)), frozenset(mentioned))
+
+
+def find_needed_variables(config: Mapping[str, str]) -> set[str]:
+    return _find_uses(config, "", _ANY_MENTION_PATTERN)[0]
+
+
+def _find_uses(config: Mapping[str, str], prefix: str, pattern: re.Pattern[str]) -> tuple[set[str], set[str]]:
+    """Return the needed variables, and all that are mentioned.
+
+    A variable is needed if an option expands it, as in `$PARENT_DATA_ID`, unless the job also gives it a default,
     as in `${PARENT_DATA_ID:-0}`, tests it, as in `[ -n "$PARENT_DATA_ID" ]`, or sets or reads it by name."""
     expanded, optional, mentioned = set[str](), set[str](), set[str]()
     for option, text in config.items():
-        if "PARENT_" not in text:
+        if prefix not in text:
             continue
-        expanded.update(name for name in find_variable_names(text) if name.startswith("PARENT_"))
+        expanded.update(name for name in find_variable_names(text) if name.startswith(prefix))
         text = without_placeholders(text)
         for part in _split_list(text) if option in _SHELL_OPTIONS else (text,):
             active, inert = _separate(part) if option in _SHELL_OPTIONS else (part, "")
-            mentioned.update(match["name"] for match in _MENTION_PATTERN.finditer(inert))
-            for match in _MENTION_PATTERN.finditer(active):
+            mentioned.update(match["name"] for match in pattern.finditer(inert))
+            for match in pattern.finditer(active):
                 has_default = match["default"] and match["dollar"] != "$"
                 (optional if match["test"] or has_default or not match["dollar"] else expanded).add(match["name"])
-    needed = filter(_VALUE_NAME_PATTERN.search, expanded - optional)
-    return ParentVariables(frozenset(needed), frozenset(expanded | optional | mentioned))
+    return expanded - optional, expanded | optional | mentioned
 
 
 def _split_list(command: str) -> Iterator[str]:

@@ -24,6 +24,7 @@ from dkronpy.core.planner.chains.chain_run import ChainRun
 from dkronpy.core.planner.missing_nodes import is_dispatch_expired, start_window, unsent_deadline
 from dkronpy.core.planner.scheduler_state import SchedulerState
 from dkronpy.core.planner.starting.chain_variables import describe_missing_data
+from dkronpy.core.planner.starting.schedule_variables import describe_missing_variable
 from dkronpy.core.planner.timing.follow_ups import digest_work
 from dkronpy.core.planner.why_not import WhyNot
 from dkronpy.core.schedule.base import END_OF_SCHEDULES_NS
@@ -199,6 +200,8 @@ def _needs_approval(scheduler: SchedulerState, job: Job, _run: Execution) -> Why
 def _missing_data(scheduler: SchedulerState, job: Job, run: Execution) -> WhyNot | None:
     if job.parameters and not run.follows_step and (outdated := describe_outdated_values(job.parameters, run.env)):
         return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=outdated))
+    if lacking := describe_missing_variable(run, job, scheduler.head_of(job) or job, scheduler.env):
+        return WhyNot(Reason.MISSING_DATA, ReasonDetails(missing_data=lacking))
     has_parents = job.parents or (run.origin is not None and run.origin.parents)
     gets_data = run.origin is not None or is_trial(run.job)
     if not (has_parents and gets_data) or job.steps:  # The first step of a chain asks for itself.
