@@ -23,6 +23,7 @@ from dkronpy.core.options.executors import HostedConfig
 from dkronpy.core.options.process_limits import NO_PROCESS_LIMITS, ProcessLimits
 from dkronpy.core.options.shell import HOME_PATTERN, SHELL_DESCRIPTION, ShellConfig, expand_home
 from dkronpy.core.values.passwords import list_passwords
+from dkronpy.core.values.placeholders import find_variable_names
 from dkronpy.core.values.times import format_epoch_seconds
 from dkronpy.runner import command
 from dkronpy.runner.child import PACKAGE_ROOT, module_command
@@ -91,6 +92,13 @@ def _with_home(config: ShellConfig, home: str, *, is_data_dir: bool) -> ShellCon
     return msgspec.structs.replace(config, cwd=cwd, env_file=expand_home(config.env_file, home))
 
 
+async def _with_env_file(
+    login: JobUser, config: ShellConfig, dispatch: Dispatch, inherited: Mapping[str, str]
+) -> JobUser:
+    known = {**inherited, **dispatch.chain_env, **merge_job_variables(config, dispatch)}
+    return login._replace(file_variables=await read_env_file(config, login.account, known))
+
+
 class Launcher:
     """Starts commands. `base` is the environment that the jobs of the agent's own user inherit."""
 
@@ -113,11 +121,17 @@ class Launcher:
         if config.depends_on_node:
             home = login.variables.get("HOME", self._home)
             config = _with_home(config, home, is_data_dir=home == str(self._directories.data_dir))
-            env, passwords = await fill_env(config, dispatch, login.account, inherited | {"HOME": home})
-            config, dispatch = msgspec.structs.replace(config, env=env), fill_overrides(dispatch)
-        if config.env_file:
-            inherited |= dispatch.chain_env | merge_job_variables(config, dispatch)
-            login = login._replace(file_variables=await read_env_file(config, login.account, inherited))
+            fill = partial(fill_env, config, dispatch, login.account, inherited | {"HOME": home})
+            # The file and `env` may refer to each other. What extends a variable is applied after the file, and once.
+            extending = {name for name, text in config.env.items() if name in find_variable_names(text)}
+            (env, passwords), dispatch = await fill({}), fill_overrides(dispatch)
+            if config.env_file:
+                seen = msgspec.structs.replace(config, env={name: env[name] for name in env.keys() - extending})
+                login = await _with_env_file(login, seen, dispatch, inherited)
+                env, passwords = await fill(login.file_variables)
+            config = msgspec.structs.replace(config, env=env)
+        elif config.env_file:
+            login = await _with_env_file(login, config, dispatch, inherited)
         return PreparedStart(login, dispatch, config, passwords + list_passwords(login.file_variables))
 
     async def receive_parent_files(self, config: ShellConfig, dispatch: Dispatch, login: JobUser) -> None:

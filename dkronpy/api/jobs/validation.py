@@ -163,7 +163,13 @@ def _with_own_meaning(job: Job, old: Job | None, known: KnownNames) -> Job:
     if not may_name_values(job):
         return job
     cluster = known.variables or ()
-    return with_body_placeholders(with_env_placeholders(job, old, cluster), old, cluster, known.secrets)
+    job = with_env_placeholders(job, old, cluster)
+    converted = with_body_placeholders(job, old, cluster, known.secrets)
+    if not job.intended:
+        return converted
+    # If `intended` is there to excuse another text in an option, it isn't meant for the objects beside that.
+    excused = {field for field, _ in find_near_misses(converted, cluster, known.secrets)}
+    return with_body_placeholders(job, old, cluster, known.secrets, kept={*job.intended} - excused)
 
 
 def _variable_errors(job: Job, old: Job | None, dialect: Dialect, known: KnownNames) -> executors.Problems:

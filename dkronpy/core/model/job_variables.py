@@ -76,9 +76,11 @@ def with_env_placeholders(job: Job, old: Job | None, cluster: Container[str]) ->
     )
 
 
-def with_body_placeholders(job: Job, old: Job | None, cluster: Container[str], secrets: Container[str]) -> Job:
+def with_body_placeholders(
+    job: Job, old: Job | None, cluster: Container[str], secrets: Container[str], kept: Container[str] = ()
+) -> Job:
     """Return a job with a placeholder for each `{var: NAME}` and `{secret: NAME}` in an option that was written as an
-    object, if the name is known. Other such objects may be the receiver's business."""
+    object, if the name is known. Other such objects may be the receiver's business, as in the `kept` fields."""
 
     def convert(match: re.Match[str]) -> str:
         kind, name = match.groups()
@@ -91,7 +93,7 @@ def with_body_placeholders(job: Job, old: Job | None, cluster: Container[str], s
     documents = {
         option: VALUE_OBJECT_PATTERN.sub(convert, text)
         for option, text in list_documents(job)
-        if f"executor_config.{option}" not in job.intended and (old is None or old.executor_config.get(option) != text)
+        if f"executor_config.{option}" not in kept and (old is None or old.executor_config.get(option) != text)
     }
     return msgspec.structs.replace(job, executor_config=job.executor_config | documents)
 

@@ -10,6 +10,8 @@ from dkronpy.core.model.job_variables import VALUE_OBJECT_PATTERN, fillable_opti
 from dkronpy.core.options import executors
 from dkronpy.core.options.command_words import is_read_by_shell
 from dkronpy.core.options.options import FieldProblem
+from dkronpy.core.options.shell import parse_shell
+from dkronpy.core.options.shell_syntax import has_expander
 from dkronpy.core.values.placeholders import placeholder, without_placeholders
 
 type _Finding = tuple[str, str]
@@ -46,7 +48,7 @@ def find_near_misses(job: Job, cluster: Container[str] = (), secrets: Container[
         if not ("{" in text or "$" in text):
             continue
         if job.executor == "shell" and option in _CODE_OPTIONS:
-            found = _find_in_code(text, is_known)
+            found = _find_in_code(text, is_known) or _find_in_words(job, option, is_known)
         elif option not in fillable:
             continue
         elif is_read_by_shell(description, job.executor_config, option):
@@ -67,6 +69,18 @@ def _find_in_code(text: str, is_known: Callable[[str], bool]) -> _Finding | None
     return None
 
 
+def _find_in_words(job: Job, option: str, is_known: Callable[[str], bool]) -> _Finding | None:
+    """Look at a `shell` job's command if no shell reads it, as with a list."""
+    if option != "command" or executors.check_executor_config(job.executor, job.executor_config):
+        return None
+    config = parse_shell(job.executor_config)
+    if config.script is None and not has_expander(config.argv):
+        for match in _SHELL_PATTERN.finditer(job.executor_config[option]):
+            if is_known(name := match[1] or match[2]) or name in config.env:
+                return match[0], f'write the command as one text with shell: true, and "${name}" outside single quotes'
+    return None
+
+
 def _find_in_text(job: Job, text: str, is_known: Callable[[str], bool], secrets: Container[str]) -> _Finding | None:
     if match := _UNSPACED_PATTERN.search(text):
         return match[0], f"write {placeholder(match[1], match[2])}"
@@ -78,10 +92,13 @@ def _find_in_text(job: Job, text: str, is_known: Callable[[str], bool], secrets:
     for match in _SECRET_PATTERN.finditer(text):
         if (name := match[1] or match[2]) in secrets:
             return match[0], f"write {placeholder('secret', name)}"
-    # A shell job's `env` has its own meaning for `$NAME`.
-    for match in () if job.executor == "shell" else _SHELL_PATTERN.finditer(text):
-        if is_known(name := match[1] or match[2]):
+    for match in _SHELL_PATTERN.finditer(text):
+        name = match[1] or match[2]
+        if job.executor != "shell" and is_known(name):
             return match[0], f"write {placeholder('var', name)}"
+        # In a shell job's `env`, the known names have become placeholders. Only the node knows those of the file.
+        if job.executor == "shell" and job.executor_config.get("env_file") and name.isupper():
+            return match[0], "to use a variable that only the env_file has, move this variable to the end of that file"
     return None
 
 

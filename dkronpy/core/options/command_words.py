@@ -11,6 +11,10 @@ from dkronpy.core.options.options import OptionType, PluginDescription, PluginOp
 from dkronpy.core.values.placeholders import without_placeholders
 
 _SHELL_PATTERN: Final = re.compile(r"(?:r?ba|da|a|z|m?k|ya|po|fi|t?c)?sh[\d.-]*")
+_BARE_SHELL_PATTERN: Final = re.compile(
+    rf"(?:^|[\s/]){_SHELL_PATTERN.pattern}(?:\s++(?:[-+][A-Za-z]*[oO]\s++\w++|[-+][\w-]*+))*?"
+    r"(?:\s++-[a-z]*s[a-z]*+(?:\s.*)?|\s++/dev/stdin.*|\s++\d?>.*)?\s*+$"
+)
 _CODE_FLAG_PATTERN: Final = re.compile(r"-[A-Zabd-z]*+c[A-Za-z]*+|--(?:session-)?command(?:=.*)?", re.DOTALL)
 _FLAG_WITH_VALUE_PATTERN: Final = re.compile(r"[-+][A-Za-z]*[oO]|--rcfile|--init-file")
 _INLINE_SHELL_PATTERN: Final = re.compile(r"\b(?:ba|da|a|z|k)?sh\W+-[a-z]*c\b")
@@ -60,8 +64,17 @@ def is_read_by_shell(executor: PluginDescription, config: Mapping[str, str], opt
     """Whether a shell certainly reads an option, and expands `$NAME` in it. With `word`, the answer is about that."""
     if (executor.name, option) == ("ssh", "command") or option == find_shell_option(executor.name, config):
         return True
+    if _is_script_input(executor, config, option):
+        return True
     code = read_command(executor, config, option).code
     return word in code if word else bool(code)
+
+
+def _is_script_input(executor: PluginDescription, config: Mapping[str, str], option: str) -> bool:
+    """Whether the option is the standard input of a shell that has no other script, as with `bash` or `sh -s`."""
+    if (executor.name, option) != ("ssh", "input"):
+        return False
+    return any(_BARE_SHELL_PATTERN.search(part[-200:]) for part in re.split(r"[;&|\n]", config.get("command", "")))
 
 
 def _find_shell_code(words: Sequence[str]) -> Sequence[str]:
@@ -112,9 +125,10 @@ def is_ssh(word: str) -> bool:
 
 def describe_lost_variables(executor: PluginDescription, config: Mapping[str, str], option: str) -> str:
     """Return what else has to change before the shell that reads an option gets the job's variables, or ""."""
-    if (executor.name, option) == ("ssh", "command") and not find_shell_option(executor.name, config):
+    is_input = _is_script_input(executor, config, option)
+    if (is_input or (executor.name, option) == ("ssh", "command")) and not find_shell_option(executor.name, config):
         return "set executor_config.shell to true, because most hosts drop the variables otherwise"
-    words = read_command(executor, config, option).words
+    words = config["command"].split() if is_input else read_command(executor, config, option).words
     programs = {word.rpartition("/")[2] for word in words}
     if "ssh" in programs:
         return "run it with the executor ssh, because the program ssh doesn't pass variables on"

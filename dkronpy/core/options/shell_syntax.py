@@ -15,7 +15,9 @@ _SPECIAL_CHAR_PATTERN: Final = re.compile(r"[|&;<>$`*~#\n]")
 _QUOTED_PATTERN: Final = re.compile(r"""\\(?:.|$)|'[^']*'|"(?:[^"\\]|\\.)*\"""", re.DOTALL)
 _NOT_EXPANDED_PATTERN: Final = re.compile(r"\\.|[^$`{(\w]", re.DOTALL)
 """The characters within double quotes that can't be part of an expansion."""
-_EXPANDER_PATTERN: Final = re.compile(r"(?a)(?:\S*/)?(?:(?:ba|da|z|k|a|fi|s|r)?sh|su|runuser|\w*awk|perl|php|sed|jq)")
+_EXPANDER_PATTERN: Final = re.compile(
+    r"(?a)(?:\S*/)?(?:(?:ba|da|z|k|a|fi|s|r)?sh|su|runuser|\w*awk|perl|php|sed|jq|envsubst)"
+)
 """Programs that interpret `$` themselves."""
 _GLOB_FLAG_PATTERN: Final = re.compile(r"-i?(?:name|path)|--(?:exclude|include)")
 _SYNTAX_PATTERN: Final = re.compile(
@@ -44,6 +46,11 @@ def mask_quoted_text(command: str) -> str:
     return _QUOTED_PATTERN.sub(lambda quoted: "x" * len(quoted[0]), command)
 
 
+def has_expander(words: Sequence[str]) -> bool:
+    """Whether a command starts a program that may give `$NAME` a meaning."""
+    return any(map(_EXPANDER_PATTERN.fullmatch, words))
+
+
 def find_lookalike_char(command: str) -> str:
     """Return the first unquoted character that only looks like a quote, a hyphen or a blank, or else ""."""
     match = None if command.isascii() else _LOOKALIKE_PATTERN.search(mask_quoted_text(command))
@@ -57,7 +64,7 @@ def find_shell_syntax(command: str) -> tuple[str, ...]:
     if not _SPECIAL_CHAR_PATTERN.search(command):
         return ()
     words = mask_quoted_text(command).split()
-    expanding = not any(map(_EXPANDER_PATTERN.fullmatch, words))
+    expanding = not has_expander(words)
     is_find = not _FIND_ACTIONS.isdisjoint(words)
     masked = _QUOTED_PATTERN.sub(lambda quoted: _keep_expansions(quoted[0], expanding=expanding), command)
     syntax: dict[str, None] = {}

@@ -8,11 +8,13 @@ from typing import Final
 
 from dkronpy.core.options.container_commands import COMMAND_OPTIONS, find_command_problems
 from dkronpy.core.options.executors import find_executor
+from dkronpy.core.options.http import parse_http
 from dkronpy.core.options.options import GO_TRUE_WORDS, FieldProblem, OptionType, option_types
 from dkronpy.core.options.script import runs_script
 from dkronpy.core.options.shell import HOME_PATTERN, SHELL_DESCRIPTION
 from dkronpy.core.options.shell_syntax import describe_shell_syntax, find_lookalike_char, find_shell_syntax
 from dkronpy.core.values.environment import find_env_mistakes
+from dkronpy.core.values.layouts import FORM_TYPE
 from dkronpy.core.values.placeholders import (
     OPTIONS_WITH_SECRETS,
     find_file_paths,
@@ -51,6 +53,9 @@ def find_text_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[Fie
         return
     if (env := config.get("env")) and option_types(description).get("env") is OptionType.MAP:
         yield from (("executor_config.env", message) for message in find_env_mistakes(env))
+    if executor == "http" and _is_json_under_form_type(config):
+        fix = "write the form as a text, such as a=1&b={{var: NAME}}, or remove the Content-Type to send JSON"
+        yield "executor_config.body", f"is JSON, but its Content-Type is that of a form: {fix}"
     option = COMMAND_OPTIONS.get(executor, "command")
     field = f"executor_config.{option}"
     command = config.get(option, "")
@@ -71,3 +76,7 @@ def find_text_mistakes(executor: str, config: Mapping[str, str]) -> Iterator[Fie
     if character := find_lookalike_char(command):
         fix = f"write plain {_PLAIN_CHARACTERS.get(character, 'blanks')}, or put the text in single quotes"
         yield field, f"contains {character!r}, which programs don't understand: {fix}"
+
+
+def _is_json_under_form_type(config: Mapping[str, str]) -> bool:
+    return config.get("body", "").startswith('{"') and FORM_TYPE in parse_http(config).content_type.lower()

@@ -30,7 +30,10 @@ class Values(NamedTuple):
         type = self.types.get(name, "")
         if name not in self.variables and type != NULL_TYPE:
             raise ValueError(f"{match[0]} has no value in this run: set it, or remove it from the job")
-        return Value(self.variables.get(name, ""), type, Source.CLUSTER if name in self.settings else Source.INPUT)
+        text = self.variables.get(name, "")
+        if (type, text) == (NULL_TYPE, "null"):  # A parent has returned that there is no value.
+            text = ""
+        return Value(text, type, Source.CLUSTER if name in self.settings else Source.INPUT)
 
     def fill(self, text: str, layout: Layout, *, only_secrets: bool = False) -> str:
         """Return the text with its values, in one pass, so that a placeholder in a value stays text. Raises
@@ -39,15 +42,18 @@ class Values(NamedTuple):
             return text
         parts: list[str] = []
         end = 0
+        inner_places = layout.find_inner_places(text)
         for match, place in layout.find_places(text):
             if match["secret"] or not only_secrets:
-                parts += text[end : match.start()], self._write(match, place)
+                parts += text[end : match.start()], self._write(match, place, inner_places.get(match.start()))
                 end = match.end()
         return "".join(parts) + text[end:]
 
-    def _write(self, match: re.Match[str], place: Place) -> str:
+    def _write(self, match: re.Match[str], place: Place, inner_place: Place | None) -> str:
         value = self.find(match)
         try:
+            if inner_place is not None:
+                value = value._replace(text=put(value, inner_place))
             return put(value, place, placeholder_name(match))
         except ValueError as error:
             raise ValueError(f"{match[0]} {error}") from None

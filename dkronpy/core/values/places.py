@@ -88,6 +88,8 @@ def list_escaped_forms(secret: str) -> set[str]:
     value = Value(secret, source=Source.SECRET)
     places = (Place.URL_VALUE, Place.FORM_VALUE, Place.JSON_STRING)
     forms = {*(put(value, place) for place in places), html.escape(secret)}
+    in_json = value._replace(text=put(value, Place.JSON_STRING))
+    forms |= {put(in_json, place) for place in places}  # in the JSON of a field
     forms |= {text.replace("'", "''") for text in (secret, secret.replace("\\", "\\\\"))}  # in SQL
     return (forms | {unquote(secret)} if _is_percent_encoded(secret) else forms) - {secret}
 

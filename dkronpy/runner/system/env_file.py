@@ -23,10 +23,15 @@ _READ_THREADS: Final = DaemonThreadPool("a job's env_file", 100)
 
 
 async def fill_env(
-    config: ShellConfig, dispatch: Dispatch, account: UnixAccount | None, inherited: Mapping[str, str]
+    config: ShellConfig,
+    dispatch: Dispatch,
+    account: UnixAccount | None,
+    inherited: Mapping[str, str],
+    of_file: Mapping[str, str],
 ) -> tuple[dict[str, str], list[str]]:
     """Return the job's `env` with all its values, and the contents of the files among them. A variable may refer to
-    earlier ones, and to its own `inherited` value. Raises NotStartedError."""
+    earlier ones, and to its own `inherited` value. Those `of_file` come from the `env_file`, and override all but the
+    trigger's. Raises NotStartedError."""
     files: dict[str, str] = {}
     for path in {path for text in config.env.values() for path in find_file_paths(text)}:
         content = await _read("env", expand_home(path, inherited["HOME"]), config, account)
@@ -34,6 +39,9 @@ async def fill_env(
     values = dispatch.values
     variables = {name: inherited[name] for name in NODE_VARIABLES if name in inherited} | {**values.variables}
     settings = {name for name in variables if name in values.settings or name not in values.variables}
+    from_file = {name: text for name, text in of_file.items() if name not in dispatch.overrides}
+    variables |= from_file
+    settings |= from_file.keys()
     values = values._replace(variables=variables, settings=settings, files=files)
     env: dict[str, str] = {}
     for name, text in config.env.items():

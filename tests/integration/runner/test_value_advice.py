@@ -4,13 +4,14 @@ import json
 import re
 import sqlite3
 from contextlib import closing
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 import yaml
 
 from dkronpy.core.model.runs.execution import ExecutionState
 from dkronpy.core.values.fields import SpecError
-from tests.integration.runner.test_value_table import hosted, over_ssh
+from tests.integration.runner.test_value_table import FORM, hosted, over_ssh
 from tests.support.outside.receiver import receiver
 from tests.support.values import Given
 
@@ -108,6 +109,62 @@ async def test_variable_in_a_command(given, run, option, written):
     assert unhex(await run(rewrite(fields, written, new))) == VALUE
 
 
+@pytest.mark.parametrize("written", ["$KEEP", "${REGION}", "$OWN"])
+async def test_variable_in_a_list_of_words(given, run, written):
+    fields = {"command": ["printf", "%s", written], "env": {"OWN": "{{var: KEEP}}"}}
+    (new,) = advice(given, fields, r'as one text with shell: true, and ("\$\w+")')
+    assert await run(hosted("shell", command=f"printf %s {new}", shell=True, env=fields["env"])) == VALUE
+    assert await run(fields | {"command": ["sh", "-c", f'printf %s "{written}"']}) == VALUE
+    assert await run(fields | {"intended": ["command"]}) == written
+
+
+async def test_env_sees_the_env_file(given, run, tmp_path):
+    (file := tmp_path / "app.env").write_text("REGION=file\nPATH=/first:$PATH\nONLY=a\nCOPY=$URL_BASE\n")
+    env = {"PATH": "$PATH:/last", "URL": "db.$REGION", "URL_BASE": "$KEEP"}
+    options = {"command": 'printf "%s\\n" "$URL" "$COPY" "${MORE-}" "$PATH"', "shell": True, "env_file": str(file)}
+    advice(
+        given, hosted("shell", **options, env=env | {"MORE": "$ONLY/b"}), "move this variable to the end of that file"
+    )
+    file.write_text(f"{file.read_text()}MORE=$ONLY/b\n")
+    *values, path = (await run(hosted("shell", **options, env=env))).splitlines()
+    assert values == ["db.file", VALUE, "a/b"]
+    assert path.startswith("/first:")
+    assert path.endswith(":/last")
+    assert path.count("/last") == 1
+
+
+async def test_object_as_a_form(given, run, site):
+    fields = {"url": site.url, "headers": {"Content-Type": FORM}, "body": {"a": 1, "b": {"var": "KEEP"}}}
+    (new,) = advice(given, fields, "such as (.+), or remove the Content-Type")
+    await run(fields | {"body": new.replace("NAME", "KEEP")})
+    await run({"url": site.url, "body": fields["body"]})
+    assert parse_qs(site.requests[0].text) == {"a": ["1"], "b": [VALUE]}
+    assert site.requests[1].json == {"a": 1, "b": VALUE}
+
+
+async def test_json_in_a_field_is_escaped_twice(run, site):
+    inner, meant = '{"a":"{{var: KEEP}}","b":{{var: REGION}}}', {"a": VALUE, "b": VALUE}
+    await run(
+        {"url": f"{site.url}/?q={inner}", "headers": {"Content-Type": FORM}, "body": f"p={inner}&x={{{{var: KEEP}}}}"}
+    )
+    texts = {"prose": '[{{var: KEEP}}] "{{var: KEEP}}"', "query": '{ user(name: "{{var: KEEP}}") { id } }'}
+    await run({"url": site.url, "body": {"inner": inner} | texts})
+    form, document = site.requests
+    assert json.loads(parse_qs(urlsplit(form.path).query)["q"][0]) == meant
+    assert json.loads(parse_qs(form.text)["p"][0]) == json.loads(document.json["inner"]) == meant
+    assert parse_qs(form.text)["x"] == [VALUE]
+    assert document.json["prose"] == f'[{VALUE}] "{VALUE}"'
+    assert document.json["query"] == f"{{ user(name: {json.dumps(VALUE)}) {{ id }} }}"
+
+
+@pytest.mark.parametrize("start", ["{{var: API}}/a?", "$API?", "{{var: API}}?a=1&"])
+async def test_url_in_env_that_begins_with_a_variable(given, run, start):
+    given.cluster["API"] = "http://shop/v1"
+    url = unhex(await run({"command": f'printf %s "$A" {HEX}', "env": {"A": start + "b=$KEEP&c={{secret: db}}"}}))
+    assert url.startswith("http://shop/v1")
+    assert parse_qs(urlsplit(url).query).items() >= {"b": [VALUE], "c": [SECRET]}.items()
+
+
 async def test_secret_in_a_command(given, run):
     fields = {"command": f"printf %s {{{{secret: db}}}} {HEX}"}
     env, new = advice(given, fields, r'put it into env, as in (.+), and use ("\$\w+")')
@@ -123,6 +180,16 @@ async def test_value_in_a_remote_shells_code(given, run, written):
     if name:
         fields["executor_config"]["env"] = yaml.safe_load(f"{name}: {variable}")
     assert unhex(await run(fields)) == (SECRET if name else VALUE)
+
+
+@pytest.mark.needs("sshd")
+@pytest.mark.parametrize("command", ["bash", "cd / && /bin/bash -euo pipefail", "sh -s -- a"])
+async def test_value_in_the_input_of_a_remote_shell(given, run, command):
+    fields = over_ssh(command=command, input=f"printf %s {{{{var: KEEP}}}} {HEX}")
+    (new,) = advice(given, fields, r'("\$\w+")')
+    assert unhex(await run(rewrite(fields, "{{var: KEEP}}", new))) == VALUE
+    assert await run(over_ssh(command="sh -c cat", input="{{var: KEEP}}")) == VALUE
+    given.save(over_ssh(command="bash load.sh", input="{{var: KEEP}}"))
 
 
 @pytest.mark.parametrize("instead", ["secret", "var"])

@@ -11,8 +11,6 @@ from dkronpy.core.model.job import Job
 from dkronpy.core.model.nodes.messages import Dispatch
 from dkronpy.core.model.parameter import Parameter, ParameterType
 from dkronpy.core.model.runs.execution import Execution, ParentRun
-from dkronpy.core.model.runs.files import PARENT_FILES_VARIABLE
-from dkronpy.core.model.runs.parent_variables import find_parent_variables
 from dkronpy.core.planner.starting.chain_variables import name_parent_values
 from dkronpy.core.values.placeholders import find_variable_names
 from dkronpy.core.values.places import NULL_TYPE
@@ -34,9 +32,10 @@ def with_types(dispatch: Dispatch, execution: Execution, job: Job, find_job: Cal
     types |= {each.name: _type_of(each, dispatch.overrides.get(each.name, "")) for each in job.parameters}
     chain_env = dispatch.chain_env
     if job.is_handler:
-        needed = find_parent_variables(dispatch.config).needed - {PARENT_FILES_VARIABLE}
-        types |= dict.fromkeys(named - own - chain_env.keys(), NULL_TYPE)
-        chain_env = dict.fromkeys(sorted(needed), "") | chain_env  # `set -u` would stop a script that lacks one.
+        missing = named - own - chain_env.keys()
+        types |= dict.fromkeys(missing, NULL_TYPE)
+        # The last release reads no types. Variables that only a script names stay unset, so that `set -u` guards it.
+        chain_env = {name: "" for name in sorted(missing) if name.startswith("PARENT_")} | chain_env
     return replace(dispatch, types=types, chain_env=chain_env)
 
 

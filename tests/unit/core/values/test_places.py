@@ -53,12 +53,25 @@ def test_a_handler_gets_an_empty_value_or_null_for_what_is_missing():
     assert sent(Given(returned={"batch": 7}), body, **HANDLER) == {"text": "Batch: 7", "batch": 7}
 
 
-def test_a_handlers_command_gets_an_empty_variable_but_no_empty_directory():
+def test_a_handlers_command_starts_without_the_variable_so_that_set_u_guards_it():
     given = Given(returned={})
     job = given.save({"command": 'set -u; ls "$PARENT_DATA_BATCH" "$PARENT_FILES_DIR"', **HANDLER})
     assert not given.why_missing(job)
     env = given.dispatch(job).chain_env
-    assert (env["PARENT_DATA_BATCH"], env.get("PARENT_FILES_DIR") == "") == ("", False)
+    assert ("PARENT_DATA_BATCH" in env, env.get("PARENT_FILES_DIR") == "") == (False, False)
+
+
+def test_a_parents_null_is_empty_in_a_text():
+    body = {"text": "<{{var: PARENT_DATA_A}}><{{var: PARENT_DATA_B}}>", "a": {"var": "PARENT_DATA_A"}}
+    assert sent(Given(returned={"a": None, "b": "null"}), body) == {"text": "<><null>", "a": None}
+
+
+def test_intended_for_a_text_leaves_the_fields_their_values():
+    given, intended = Given(parameters={"NAME": "ann"}, secrets={"mail": "key"}), ["body"]
+    fields = {"to": {"var": "NAME"}, "key": {"secret": "mail"}}
+    meant = {"text": "Hi {{ NAME }}", "to": "ann", "key": "key"}
+    assert sent(given, {"text": "Hi {{ NAME }}"} | fields, intended=intended) == meant
+    assert sent(given, fields, intended=intended) == fields
 
 
 @pytest.mark.parametrize(
