@@ -275,7 +275,7 @@ class ExecutionManager(ExecutionListener):
             data = output.mask.mask_json(data)
             problem = output.mask.mask_text(problem)
         lost_output = "" if node_fault else output.write_error  # Without a start, only the note of `error` is lost.
-        stop = take_stop_explanation(execution, self._files, has_failed=state is ExecutionState.FAILED)
+        stop, is_early = take_stop_explanation(execution, self._files, has_failed=state is ExecutionState.FAILED)
         has_cause = connect_error or state is ExecutionState.FAILED
         execution.ended = ExecutionEnded(
             key=execution.key,
@@ -295,6 +295,7 @@ class ExecutionManager(ExecutionListener):
             unable=node_fault,
             refused=refused,
             files_size=files_size,
+            stopped_early=is_early,
         )
         # The next runner can read return data from the run's directory again, but couldn't mask the secrets in it.
         kept_data = data if output.mask is not None or any(result) or is_trial(execution.key.job) else ""

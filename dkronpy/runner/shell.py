@@ -44,7 +44,7 @@ from dkronpy.runner.system.libc import create_memory_file
 from dkronpy.runner.system.mounts import Mounts, touches_drive
 from dkronpy.runner.system.priority import OomScore, apply_limits
 from dkronpy.runner.system.process import SpawnedChild, UnixAccount
-from dkronpy.runner.system.users import JobUser, look_up_user, needs_user_lookup
+from dkronpy.runner.system.users import JobUser, find_own_name, look_up_user, needs_user_lookup
 
 log = logging.getLogger(__name__)
 
@@ -107,6 +107,7 @@ class Launcher:
         self._base_env = base
         self._public_env = select_public_variables(base)
         self._home = os.path.expanduser("~")
+        self._user = find_own_name()
         self._directories = directories
         self._files = files
         self._strict_shell = StrictShell(files)
@@ -116,7 +117,7 @@ class Launcher:
     async def prepare(self, config: ShellConfig, dispatch: Dispatch) -> PreparedStart:
         """Look up the job's user and read its files, which may both hang. Raises NotStartedError."""
         login = await look_up_user(config) if needs_user_lookup(config) else JobUser()
-        inherited = {**self._inherited_env(config, login), **login.variables}
+        inherited = {"USER": self._user, **self._inherited_env(config, login), **login.variables}
         passwords: list[str] = []
         if config.depends_on_node:
             home = login.variables.get("HOME", self._home)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from dkronpy.core.model.nodes.messages import Dispatch
-from dkronpy.core.model.runs.stops import explain_stop
+from dkronpy.core.model.runs.stops import explain_stop, is_early_stop
 from dkronpy.core.options import strict_code
 from dkronpy.core.options.checks import is_check
 from dkronpy.core.options.script import Script
@@ -64,15 +64,15 @@ def find_explained_text(dispatch: Dispatch) -> str | None:
     return text.replace("\r\n", "\n") if text and strict_code.has_several_commands(text) else None
 
 
-def take_stop_explanation(execution: LocalExecution, files: RunFiles, *, has_failed: bool) -> str:
-    """Delete the reports of an execution that has ended, and return where it has stopped, or ""."""
+def take_stop_explanation(execution: LocalExecution, files: RunFiles, *, has_failed: bool) -> tuple[str, bool]:
+    """Delete the reports of an execution that has ended. Return where it has stopped, or "", and if that was early."""
     if execution.strict_text is None:
-        return ""
+        return "", False
     output = execution.output
     reports = (
         output.tail.decode(errors="replace") if execution.accepted.hosted else files.take_stop_reports(execution.id)
     )
     if not has_failed:
-        return ""
+        return "", False
     text = execution.strict_text if output.mask is None else output.mask.mask_text(execution.strict_text)
-    return explain_stop(text, reports)
+    return explain_stop(text, reports), is_early_stop(execution.strict_text, reports)

@@ -24,6 +24,7 @@ from dkronpy.core.values.fields import (
     check_env_value,
     parse_document,
 )
+from dkronpy.core.values.placeholders import find_secret_names
 from dkronpy.core.values.units import SECOND, TimeNs, parse_duration
 
 MAX_TRIGGER_ENV_BYTES: Final = 64_000
@@ -105,7 +106,11 @@ def parse_trigger(data: object) -> RunSpec:
 def validate_trigger_env(usable: Container[str], parameters: Sequence[Parameter], spec: TriggerSpec) -> dict[str, str]:
     """Return the environment that a request gives its run. It may only name the `usable` secrets. Raises SpecError."""
     env = build_trigger_env(parameters, spec.parameters, spec.env)
-    if errors := find_unusable_secrets(env, usable):
+    # A parameter's value is often passed on from somebody who may not read the secret.
+    defaults = {each.name: each.default for each in parameters}
+    named = [name for name in spec.parameters if env[name] != defaults[name] and find_secret_names(env[name])]
+    problem = "names a secret, which a parameter's value can't: remove that, or give the value as env to get the secret"
+    if errors := [(f"parameters.{name}", problem) for name in named] or find_unusable_secrets(env, usable):
         raise SpecError(errors)
     return env
 

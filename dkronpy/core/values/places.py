@@ -90,6 +90,7 @@ def list_escaped_forms(secret: str) -> set[str]:
     forms = {*(put(value, place) for place in places), html.escape(secret)}
     in_json = value._replace(text=put(value, Place.JSON_STRING))
     forms |= {put(in_json, place) for place in places}  # in the JSON of a field
+    forms |= {secret.replace("'", "'\\''"), secret.replace('"', '""')}  # after `set -x`, and in CSV
     forms |= {text.replace("'", "''") for text in (secret, secret.replace("\\", "\\\\"))}  # in SQL
     return (forms | {unquote(secret)} if _is_percent_encoded(secret) else forms) - {secret}
 

@@ -47,6 +47,11 @@ async def look_up_user(config: ShellConfig) -> JobUser:
         raise NotStartedError(f"can't look up the user: {error.strerror}") from error
 
 
+def find_own_name() -> str:
+    """Return the name of the runner's user. Containers and cron don't set USER."""
+    return os.environ.get("USER") or _look_up_self().variables["LOGNAME"]
+
+
 def _look_up_self() -> JobUser:
     """Return HOME and LOGNAME of the current user, for a job that starts with an empty environment (`clean_env`)."""
     try:

@@ -141,6 +141,20 @@ def test_a_broken_pipe_runs_the_traps_of_the_text() -> None:
     assert run_remotely(f"{traps}yes | head -n0 || echo on")[1].endswith(")\nc\nd\n")
 
 
+async def test_a_stop_says_whether_its_exit_code_is_the_answer_of_the_text(agent: Agent) -> None:
+    for text, is_early in {
+        "false\ntest -s /missing || exit 1": True,
+        "false; echo on": True,
+        "sh -c 'exit 2' | grep new": True,
+        "false | grep new": True,
+        "true\ntest -s /missing || exit 1\necho on": False,
+        "cd /\necho old | grep new | cat  # last\n": False,
+        "if true; then\n  n=$(grep -c a /dev/null)\nfi": False,
+    }.items():
+        ended = await agent.run(script=text, strict="true")
+        assert (ended.exit_code, ended.stopped_early) == (1, is_early), text
+
+
 async def test_a_script_is_still_the_main_program(agent: Agent) -> None:
     script = '[[ ${BASH_SOURCE[0]} = "$0" ]]\n(return 0 2>/dev/null) || echo main'
     assert (await agent.run(script=script, strict="true")).tail == b"main\n"

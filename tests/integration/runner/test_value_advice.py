@@ -1,6 +1,8 @@
 """Each advice in a refusal about values gives the right result if it is followed to the letter."""
 
 import json
+import os
+import pwd
 import re
 import sqlite3
 from contextlib import closing
@@ -131,6 +133,15 @@ async def test_env_sees_the_env_file(given, run, tmp_path):
     assert path.startswith("/first:")
     assert path.endswith(":/last")
     assert path.count("/last") == 1
+
+
+async def test_env_knows_the_user_without_inheriting_it(run):
+    name = await run(hosted("shell", command="printenv A", env={"A": "$USER"}, clean_env=True))
+    assert name.strip() in (os.environ.get("USER"), pwd.getpwuid(os.geteuid()).pw_name)
+
+
+async def test_a_trace_hides_a_secret_with_a_quote(run):
+    assert await run({"command": 'set -x\n: "$A"', "env": {"A": {"secret": "db"}}}) == "+ : '***'\n"
 
 
 async def test_object_as_a_form(given, run, site):

@@ -40,6 +40,17 @@ def test_lost_data_fails_the_run_without_a_retry_and_stops_every_step(content, t
     assert [each.reason for each in results(chain, "clean")] == [Reason.MISSING_DATA]
 
 
+@pytest.mark.parametrize("early", [False, True])
+def test_a_script_that_has_stopped_early_had_something_to_do(early) -> None:
+    chain = Chain(extract="")
+    chain.change("extract", nothing_to_do=(3,))
+    chain.trigger("extract")
+    key = chain.running("extract")[0].key
+    del chain.nodes[key[3]].running[key]
+    chain._report(ExecutionEnded(key, ExecutionState.FAILED, chain.now, chain.now, 3, stopped_early=early))
+    assert [each.success for each in results(chain, "extract")] == [not early]
+
+
 def test_more_data_than_a_run_can_hold_fails_it() -> None:
     chain = Chain(extract="", load="extract")
     chain.run("extract", data=f'"{"x" * 40_000}"')

@@ -10,7 +10,8 @@ from dkronpy.api.jobs.dialects import Dialect
 from dkronpy.api.jobs.validation import validate_job
 from dkronpy.core.model.job import FENCE_TAG, Job
 from dkronpy.core.model.nodes.member import PROTOCOL_LEVEL, PROTOCOL_TAG, Member
-from dkronpy.core.model.parameter import build_trigger_env
+from dkronpy.core.model.parameter import Parameter, build_trigger_env
+from dkronpy.core.model.trigger_requests import TriggerSpec, validate_trigger_env
 from dkronpy.core.options.executors import find_executor
 from dkronpy.core.options.option_places import fill_option
 from dkronpy.core.planner.placement.targeting import CandidateNodes
@@ -203,3 +204,11 @@ def test_another_services_template_stays_text():
     job = save(Dialect.DKRON, **hosted("http", method="POST", url="http://a/", body='{"text":"Hi {{var:ID}}"}'))
     assert not job.is_fenced
     assert fill_body(job.executor_config["body"], Values({}, {"ID": "7"}, set())) == '{"text":"Hi {{var:ID}}"}'
+
+
+def test_only_env_and_a_default_can_give_a_parameter_a_secret() -> None:
+    parameters, note = [Parameter("NOTE", default="{{secret: db}}")], {"NOTE": "see {{secret: db}}"}
+    with pytest.raises(SpecError, match="give the value as env"):
+        validate_trigger_env({"db"}, parameters, TriggerSpec(parameters=note))
+    assert validate_trigger_env({"db"}, parameters, TriggerSpec(env=note)) == note
+    assert validate_trigger_env({"db"}, parameters, TriggerSpec(parameters={"NOTE": "{{secret: db}}"}))

@@ -115,6 +115,8 @@ class ExecutionEnded(msgspec.Struct, frozen=True, gc=False, tag="ended", array_l
     """Whether a fault of the node, such as a full disk, has kept the execution from starting."""
     files_size: int = 0
     """The size of the archive with the job's files, or 0. The leader only gets the result once it has stored them."""
+    stopped_early: bool = False
+    """Whether a failed command has cut a strict job's text short. Its exit code is then not the job's own answer."""
 
     @property
     def was_declined(self) -> bool:

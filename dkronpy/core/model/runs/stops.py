@@ -18,6 +18,7 @@ _EXPLANATION_PATTERN: Final = re.compile(r"(?:line \d+|a command) failed with ex
 _REDIRECTION_PATTERN: Final = re.compile(r"\d?[<>]|&>")
 _BLOCK_START_PATTERN: Final = re.compile(r"(?:while|until|for|if|case)\s")
 _CONDITION_PATTERN: Final = re.compile(r"^(?:(?:if|elif|!) )+")
+_NO_COMMAND_PATTERN: Final = re.compile(r"""(?:[\s;)}"`]|#.*+|fi\b|esac\b)*+""")
 _BLOCK_ENDS: Final = ("}", "done", "fi", "esac")
 _BROKEN_PIPE: Final = 128 + signal.SIGPIPE
 _BROKEN_PIPE_ADVICE: Final = (
@@ -77,6 +78,18 @@ def explain_stop(text: str, reports: str) -> str:
     result = "exit code 1 (grep found no line)" if has_no_match else describe_exit_code(code)
     failure = f"line {number} failed with {result}{place}"
     return f"{failure}: {_shorten(shown, 150)}" if shown else failure
+
+
+def is_early_stop(text: str, reports: str) -> bool:
+    """Whether the text has stopped before its last command, or with an exit code that hides another in its pipe."""
+    found = _REPORT_PATTERN.findall(reports)
+    if not found or (report := _parse_report(found[-1])) is None or not report.line:
+        return False
+    if sum(code not in (0, _BROKEN_PIPE) for code in report.parts) > 1:
+        return True
+    pipeline = _find_pipeline(text, [*find_pipelines(text)], report)
+    rest = text[pipeline[-1].end :] if pipeline else "\n".join(text.split("\n")[report.line :])
+    return _NO_COMMAND_PATTERN.fullmatch(rest) is None
 
 
 def _parse_report(fields: tuple[str, str, str, str]) -> _Report | None:

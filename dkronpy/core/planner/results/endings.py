@@ -103,6 +103,7 @@ def _apply_result(scheduler: SchedulerState, batch: Batch, report: ExecutionEnde
             is_idle := job is not None
             and report.state is ExecutionState.FAILED
             and report.exit_code in job.nothing_to_do
+            and not report.stopped_early
         ):
             error = "" if is_stop_explanation(report.error) else report.error
             report = replace(report, state=ExecutionState.SUCCESS, error=error)
