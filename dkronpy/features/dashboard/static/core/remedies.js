@@ -14,6 +14,7 @@ const REMEDIES = [
   [/use "dkron job rerun ([^"]+)"/g, 'run $1 again'],
   [/end it with dkron job kill [^\s,]+(, which still runs that, or delete) with --force/g, 'choose “End” first$1 it anyway'],
   [/set it with dkron settings set --env \S+/g, 'set it under Settings, Cluster'],
+  [/run dkron job edit (\S+) --set shadow=false/g, 'untick “Shadow” in the form of $1'],
   [/with dkron job edit(?: \S+)?/g, 'in the job’s form'],
   [/cluster's env with dkron settings/g, 'variables under Settings, Cluster'],
   [/what dkron secret set stores/g, 'stored secrets'],
