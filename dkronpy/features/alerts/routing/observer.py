@@ -149,6 +149,7 @@ def _resolve_work(
         return replace(failed_work.as_working(state), outage=replace(outage, work=resolved)), True
     if left != known:
         state = failed_work.with_work(state, outage, left)
+        alerts.unchecked_jobs.append(job.name)  # What is left may have been acknowledged, and lapses now.
         alerts.pending.add((job.name,), scheduler.now)
     before = scheduler.state(job.name)  # The scheduler still has the state from before this run's end.
     if before.status in (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED):

@@ -56,10 +56,12 @@ def record_overdue_runs(alerts: AlertState, batch: Batch, now: TimeNs) -> None:
 
 
 def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[ExecutionKey], now: TimeNs) -> None:
-    """Record the job's overdue runs, or that it is no longer needed. This only changes the job's state."""
+    """Record the job's overdue runs, or that its failure no longer counts. This only changes the job's state."""
     scheduler = alerts.scheduler
     paused = scheduler.is_paused
-    if (after := outages.resolve_needless_handler(alerts, before := scheduler.state(name), name)) is not before:
+    before = scheduler.state(name)
+    after, _ = outages.drop_lapsed_work(alerts, outages.resolve_needless_handler(alerts, before, name), name)
+    if after is not before:
         batch.set_state(scheduler.states, name, after)
     for run in _unfinished_runs(scheduler, name):
         for execution in run.executions.values():
