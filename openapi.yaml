@@ -1390,7 +1390,7 @@ paths:
         in: query
         schema: {type: string}
       - name: fold_chains
-        description: Lists a chain once, by its first step, if any of its steps matches.
+        description: Lists a chain once, if it or any of its steps matches. `status` and `disabled` are those of the whole chain.
         in: query
         allowEmptyValue: true
         schema: {$ref: '#/components/schemas/Switch'}
@@ -1613,7 +1613,7 @@ paths:
         in: query
         schema: {type: string}
       - name: fold_chains
-        description: Lists a chain once, by its first step, if any of its steps matches.
+        description: Lists a chain once, if it or any of its steps matches. `status` and `disabled` are those of the whole chain.
         in: query
         allowEmptyValue: true
         schema: {$ref: '#/components/schemas/Switch'}
@@ -8597,16 +8597,23 @@ components:
     ChainOutcome:
       type: object
       description: One run of a chain, including the reruns of its steps.
-      required: [run_id, time, state, started_at, finished_at, steps, needs_approval]
+      required: [run_id, job_name, time, state, outcome, reason, error, started_at, finished_at, steps, needs_approval]
       properties:
         run_id:
           allOf:
           - {$ref: '#/components/schemas/RunId'}
           description: That of its first try.
+        job_name: {type: string, description: 'The job that has this run: the chain, or its first step if the run is from before 0.7.0.'}
         time: {type: string, format: date-time, description: The time that it runs for.}
         state:
           type: string
           enum: [running, waiting, success, failed, incomplete]
+        outcome:
+          allOf:
+          - {$ref: '#/components/schemas/State'}
+          description: The state of the execution of its newest try. `reason` and `error` are from that, too.
+        reason: {type: string}
+        error: {type: string}
         started_at: {type: string, format: date-time, nullable: true}
         finished_at: {type: string, format: date-time, nullable: true}
         steps:
@@ -9111,10 +9118,14 @@ components:
     DeletedJob:
       type: object
       description: A deleted job, which can be brought back until it expires.
-      required: [name, chain, deleted_at, deleted_by, expires_at, uses]
+      required: [name, chain, steps, deleted_at, deleted_by, expires_at, uses]
       properties:
         name: {type: string}
         chain: {type: string, description: 'The chain of which it was a step, if any.'}
+        steps:
+          type: array
+          items: {type: string}
+          description: The steps that come back with it, if it is a chain.
         deleted_at: {type: string, format: date-time}
         deleted_by: {type: string}
         expires_at: {type: string, format: date-time}

@@ -503,6 +503,8 @@ class DeletedJob(TypedDict):
     name: str
     chain: str
     """The chain of which it was a step, if any."""
+    steps: list[str]
+    """The steps that come back with it, if it is a chain."""
     deleted_at: str
     deleted_by: str
     expires_at: str
