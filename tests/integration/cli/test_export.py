@@ -65,7 +65,10 @@ EVERYTHING = """
 - {name: child, parent_job: full, same_node: true, script: date, notify: [], concurrency: ""}
 - {name: last, depends_on: [child, {job: full, on: failure}], script: date}
 """
-CHAIN = "{name: etl, steps: [{name: get, script: date, nothing_to_do: 3}, {name: tidy, script: date, on: always}]}"
+CHAIN = """
+name: etl
+steps: [{name: get, script: date, nothing_to_do: 3}, {name: tidy, script: date, on: always, undoes: get}]
+"""
 OPTIONS: dict[str, Any] = {
     "docker": {"image": "a", "command": ["echo", "1"]},
     "ecs": {"taskdefName": "a"},
@@ -121,7 +124,7 @@ def test_every_field_and_executor_makes_the_round_trip(agent: Agent, tmp_path: P
     file.write_text(dkron("job", "export"))
     dkron("job", "export", "--dir", str(folder), "--with-related")
 
-    jobs = [job for document in parse_documents(file.read_text()) for job in document.get("steps", [document])]
+    jobs = [job for document in parse_documents(file.read_text()) for job in (document, *document.get("steps", ()))]
     assert {field for job in jobs for field in job} == FIELDS - {"chain", "first_step"}  # `steps` stands for these.
     assert actions(dkron, file) == actions(dkron, folder) == {"unchanged"}
     dkron("apply", "--check", str(folder))

@@ -164,9 +164,10 @@ async def test_changes(admin):
         await call("apply_jobs", text=CHAIN)
         assert "etl-load" in await call("show_job", job="etl")
         await call("run_job", job="etl")
-        await eventually(lambda: admin.job("etl-load")["error_count"] == 1)
+        await eventually(lambda: admin.job("etl")["error_count"] == 1)
         assert "bad row" in await call("read_output", job="etl")
-        assert re.findall(r"^etl-\w+", await call("list_runs", job="etl"), re.MULTILINE) == ["etl-load", "etl-get"]
+        assert len(re.findall(r"(?m)^etl .*etl-load did not succeed", await call("list_runs", job="etl"))) == 1
+        assert "etl-load" in await call("search_output", text="bad row", job="etl")
         await call("rerun_job", job="etl")
         await eventually(lambda: admin.job("etl-load")["error_count"] == 2)
         await call("silence_job", job="etl", duration="1h", reason="-known")
