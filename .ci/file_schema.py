@@ -121,7 +121,8 @@ def _describe_job() -> Schema:
     job = _with_extensions(_describe_record(Job)) | {"description": "A job: what to run, when and where."}
     fields = job["properties"]
     types = dict.fromkeys(("command", "url", "headers", "body", "env"), ANYTHING) | {"strict": SWITCH}
-    types["steps"] = {"type": "array", "minItems": 1, "items": _reference("job")}
+    # The long form has the names of the steps, and any other job has an empty list.
+    types["steps"] = {"type": "array", "items": {"if": {"type": "string"}, "else": _reference("job")}}
     fields |= {name: types.get(name, TEXT) | {"description": text} for name, text in FILE_FIELDS.items()}
     fields["schedule"]["description"] += " In a file, the default is `@manually`."
     fields |= {name: IGNORED for name in JOB_FIELDS if name not in fields}

@@ -24,7 +24,20 @@ _MAX_HITS: Final = 10
 _TAIL_BYTES: Final = 3000
 _MAX_LINE_BYTES: Final = 1 << 20
 _UNSEEN_OUTPUT: Final = "Only output that your token may read was searched: read_output tells whether it may."
-_RUN_COLUMNS: Final = ("JOB", "ID", "STATE", "DUE", "FOR", "DELAY", "TOOK", "EXIT", "CHECK", "CAUSE", "TRIGGER")
+_RUN_COLUMNS: Final = (
+    "JOB",
+    "ID",
+    "STATE",
+    "DUE",
+    "FOR",
+    "DELAY",
+    "TOOK",
+    "EXIT",
+    "CHECK",
+    "CAUSE",
+    "PARAMETERS",
+    "TRIGGER",
+)
 RunId = Annotated[str, Field(description="The id from list_runs, or its first number for the whole run")]
 Parameters = Annotated[dict[str, str | int | float | bool] | None, Field(description="Those that show_job lists")]
 
