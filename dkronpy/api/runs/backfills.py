@@ -267,16 +267,19 @@ class BackfillRoutes(ContextResource, tag="jobs"):
         cursor = self._mirror.cursor
         state = state_of(self._mirror, job.name)
         executions = await self._read_executions(job.name, since, until)
+        edits = await self._catalog.jobs.list_edits(job.name)
         later_steps: list[Execution] = []
-        if job.steps and self._mirror.definitions.get(job.steps[0], job).created == job.created:
-            # The chain comes from 0.6.0, whose runs only the steps have recorded.
-            executions += filter(_is_former, await self._read_executions(job.steps[0], since, until))
-            for name in job.steps[1:]:
-                later_steps += filter(
-                    _is_former, (await self._executions.newest(ExecutionQuery(job=name, since=since)))[0]
-                )
+        # A step may have had the schedule before the chain: in 0.6.0, or as a job of its own.
+        for name in job.steps:
+            own = await self._catalog.jobs.list_edits(name)
+            if any(edit.job is not None and not (edit.job.parents or edit.job.runs_only_on_request) for edit in own):
+                executions += filter(_is_former, await self._read_executions(name, since, until))
+                edits = [*(edit for edit in own if edit.since < job.created), *edits]
+            elif self._mirror.definitions.get(job.steps[0], job).created == job.created:
+                found, _ = await self._executions.newest(ExecutionQuery(job=name, since=since))
+                later_steps += filter(_is_former, found)
         return JobPast(
-            edits=await self._catalog.jobs.list_edits(job.name),
+            edits=sorted(edits, key=lambda edit: edit.since),
             executions=executions,
             backfilled=backfilled,
             exclusions=self._context.exclusions,

@@ -16,8 +16,8 @@ from dkronpy.core.model.runs.chain_record import ChainStep
 
 PINNED_FIELDS: Final = (
     "executor", "executor_config", "tags", "every_node", "same_node", "rollout", "wait_for_target", "catchup",
-    "parameters", "parent_job", "depends_on", "chain", "first_step", "on", "nothing_to_do", "retries", "retry",
-    "processors", "timezone", "approval", "private_parents",
+    "parameters", "parent_job", "depends_on", "chain", "first_step", "on", "undoes", "nothing_to_do", "retries",
+    "retry", "processors", "timezone", "approval", "private_parents",
 )  # fmt: skip
 """What a step does in a run is fixed when the run begins. Its other fields, such as `disabled`, apply at once."""
 _pinned_values: Final = attrgetter(*PINNED_FIELDS)
@@ -72,7 +72,8 @@ def build_version(head: Job, steps: Sequence[Job]) -> tuple[ChainStep, ...]:
         on = step.on.value if step.is_handler else ""
         positions[step.name] = len(version)
         label = labels.get(step.name, label) if label == step.name else label
-        version.append(ChainStep(label, step.name, step.stamp, after, outcomes, on))
+        undoes = tuple(positions[name] for name in step.undoes if name in positions)
+        version.append(ChainStep(label, step.name, step.stamp, after, outcomes, on, undoes))
 
     for step in steps:
         if step.name not in positions:

@@ -17,6 +17,7 @@ from dkronpy.core.related_runs.reruns import RerunError, choose_nodes
 from dkronpy.util.plain_text import join_names
 
 _DONE = (ParentStatus.SUCCESS, ParentStatus.NOTHING_TO_DO, ParentStatus.NOT_NEEDED)
+_NOT_RUN = (ParentStatus.SKIPPED, ParentStatus.BLOCKED, ParentStatus.NOT_NEEDED)
 _MAX_KEPT_BYTES = 100_000
 
 
@@ -37,8 +38,11 @@ class ChainTry:
         return ended | {step.job: step.status for step in self.steps if step.status}
 
     def list_handlers_run(self) -> list[str]:
-        steps = (step.job for step in self.steps if not step.is_main and step.job in self.runs)
-        return [name for name in steps if self.runs[name].is_complete and self.runs[name].may_have_run]
+        """The history of a handler that was removed since is gone, but the record still has its status."""
+        statuses = self.list_statuses()
+        handlers = (step.job for step in self.steps if step.undoes or not step.is_main)
+        ended = (name for name in handlers if statuses.get(name, ParentStatus.SKIPPED) not in _NOT_RUN)
+        return [name for name in ended if name not in self.runs or self.runs[name].may_have_run]
 
     def nodes_of(self, name: str, *, succeeded: bool = False) -> set[str]:
         results = self.runs[name].node_results() if name in self.runs else ()
@@ -87,7 +91,11 @@ class ChainRerun:
         return find_later_steps(version, open_steps)
 
     def _list_handlers(self) -> list[Job]:
-        return [self.jobs.get(name) or Job(name) for name in self.last.list_handlers_run()]
+        """Return those that have run. Each undoes what it said then, and what it says now."""
+        steps, kept = self.last.steps, {each.job for each in self.last.head.start.kept}
+        undone = {step.job: [steps[at].job for at in step.undoes] for step in steps}
+        jobs = (self.jobs.get(name) or Job(name) for name in self.last.list_handlers_run() if name not in kept)
+        return [replace(job, undoes=(*job.undoes, *undone[job.name])) for job in jobs]
 
     def _choose_nodes(self, job: Job, warnings: list[str]) -> NodeChoice:
         run = self.last.runs.get(job.name)

@@ -20,6 +20,8 @@ class ChainStep(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_def
     """For those of them that don't have to succeed, the `ParentOutcome`."""
     on: str = ""
     """The `StepCondition` of a handler."""
+    undoes: tuple[int, ...] = ()
+    """The positions of the steps whose work it takes back."""
     run_id: int = 0
     status: str = ""
     """A `ParentStatus`. While the run is open, only the steps have one that it keeps from an earlier try."""

@@ -83,6 +83,8 @@ async def test_a_rerun_keeps_what_has_succeeded_unless_a_handler_has_undone_it(o
     await ops.run(5)
     assert ops.cluster.node.variables["unload"]["CHAIN_STATUS"] == "failed"
     ops.results.clear()
+    await ops.apply("fetch", "load", "check")  # The record still knows what the handler has undone.
+    await asyncio.sleep(1)
     answer = await ops.post("/v1/jobs/etl/rerun")
     assert [answer[key] for key in ("kept_steps", "handlers_run")] == [["etl-fetch"], ["etl-unload"]]
     await asyncio.sleep(5)
@@ -105,13 +107,24 @@ async def test_a_dry_run_does_not_hide_the_failed_night(ops):
 async def test_a_rerun_with_other_values_leaves_the_night_failed(ops):
     ops.results["b"] = Result.FAILED
     await ops.apply("a", "b", schedule="0 * * * * *", parameters=[{"name": "DRY_RUN", "default": "no"}])
-    await asyncio.sleep(63 - time.time() % 60)
+    await asyncio.sleep(63 - time.time_ns() / 1e9 % 60)
     ops.results.clear()
     await ops.post("/v1/jobs/etl/rerun", {"parameters": {"DRY_RUN": "yes"}})
     await asyncio.sleep(3)
     [night] = (await ops.get("/v1/chain-runs?job=etl"))["etl"]["runs"]
     chosen = await ops.post("/v1/jobs/etl/backfill", {"from": night["time"], "policy": "failed", "dry_run": True})
     assert (await ops.outcomes(), night["state"], chosen["fires"]) == (["failed", "success"], "failed", [night["time"]])
+
+
+@scenario
+async def test_a_backfill_leaves_out_the_nights_from_before_a_job_became_a_chain(ops):
+    await ops.post("/v1/apply", {"jobs": [{"name": "etl", "command": "a", "strict": False, "schedule": "0 * * * * *"}]})
+    await asyncio.sleep(63 - time.time_ns() / 1e9 % 60)
+    [night] = await ops.get("/v1/jobs/etl/executions")
+    await ops.apply({"name": "a", "renamed_from": "etl"}, "b", schedule="0 * * * * *")
+    await asyncio.sleep(1)
+    chosen = await ops.post("/v1/jobs/etl/backfill", {"from": night["fire_time"], "dry_run": True})
+    assert (chosen["fires"], chosen["left_out"]) == ([], {"succeeded": 1})
 
 
 @scenario
