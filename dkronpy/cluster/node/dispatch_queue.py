@@ -25,6 +25,7 @@ from dkronpy.core.model.runs.files import (
     FilesError,
     needs_parent_files,
 )
+from dkronpy.core.model.runs.variables import CHAIN_STATUS_VARIABLE
 from dkronpy.core.options.executors import parse_executor_config
 from dkronpy.core.options.http import HttpConfig
 from dkronpy.core.options.options import ExecutorConfigError
@@ -98,7 +99,8 @@ class DispatchQueue:
             try:
                 await self._fetch_files(dispatch)
             except FilesError as error:
-                if not isinstance(error, FilesConflictError) or needs_parent_files(dispatch.config):
+                is_handler = CHAIN_STATUS_VARIABLE in dispatch.chain_env  # It cleans up, also on a full disk.
+                if not (is_handler or isinstance(error, FilesConflictError)) or needs_parent_files(dispatch.config):
                     del self._checks[dispatch.key]
                     self._fail(dispatch.key, str(error), unable=isinstance(error.__cause__, OSError))
                     return
