@@ -152,8 +152,8 @@ def test_the_history_of_a_job_that_somebody_has_deleted_is_gone(agent: Agent, dk
 
 def test_pretty_lists_need_no_output(dkron: Dkron) -> None:
     dkron_run(dkron, "--env", "PLACE=somewhere-else", code=0)
-    assert "somewhere-else" not in dkron("execution", "list")
-    assert "somewhere-else" in dkron("execution", "list", "--format", "yaml")
+    assert "from somewhere-else" not in dkron("execution", "list")
+    assert "from somewhere-else" in dkron("execution", "list", "--format", "yaml")
 
 
 def test_missing_objects(dkron: Dkron) -> None:

@@ -14,6 +14,7 @@ from aiohttp import web
 
 from dkronpy.core.model.nodes.messages import ExecutionEnded, ExecutionStarted, OutputGrew
 from dkronpy.core.model.runs.execution import ExecutionKey, ExecutionState
+from dkronpy.core.values.masked_data import mark_masks
 from tests.integration.runner.conftest import Agent, fifo, release
 from tests.support.outside.raw_server import raw_server, stall
 
@@ -55,7 +56,7 @@ async def test_no_file_of_the_run_has_a_secret_that_the_job_did_not_write(agent:
     order = msgspec.structs.replace(agent.order(command, **config), secrets={"db": "hunter2"})
     assert await agent.runner.start([order]) == {}
     ended = await agent.end(order.key)
-    assert (ended.tail, ended.data) == (b"***x\n***x\n", '"***x"')
+    assert (ended.tail, ended.data) == (b"***x\n***x\n", mark_masks('"***x"'))
     assert [path.name for path in holders(agent)] == ["return_data.json"]
     os.kill(agent.runner.pid, signal.SIGKILL)
     await agent.lost.wait()
@@ -70,7 +71,7 @@ async def test_returned_data_and_the_reason_why_it_is_not_kept_hide_secrets(agen
         order = msgspec.structs.replace(agent.order(f"{command} > return_data.yaml", **config), secrets={"db": "12345"})
         assert await agent.runner.start([order]) == {}
         ended = await agent.end(order.key)
-        assert (ended.data, problem in ended.error) == (data, True)
+        assert (ended.data, problem in ended.error) == (mark_masks(data), True)
 
 
 async def test_output_is_complete_if_a_secret_has_so_many_lines_that_masking_outlasts_the_job(agent: Agent):

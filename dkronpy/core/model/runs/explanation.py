@@ -35,7 +35,7 @@ _REASON_TEXTS: Final[dict[str, str]] = {
     Reason.NO_REPORT: "no host reported a run in time",
     Reason.DISABLED: "the job was disabled, or outside starts_at and expires_at",
     Reason.SHADOW: "the job was a shadow",
-    Reason.MISSING_DATA: "it lacked data from its parents",
+    Reason.MISSING_DATA: "it lacked a value that it needs",
     Reason.BLOCKED: "an earlier step did not succeed",
     Reason.NOT_NEEDED: "its condition was not met",
     Reason.NOTHING_TO_DO: "it had nothing to do",

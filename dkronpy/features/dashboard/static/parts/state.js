@@ -100,7 +100,7 @@ const REASONS = {
   disabled: 'the job was disabled, not started yet or expired',
   no_report: 'it runs elsewhere, and no report came in time',
   shadow: 'the job was a shadow',
-  missing_data: 'it lacked data from its parents',
+  missing_data: 'it lacked a value that it needs',
   blocked: 'an earlier step did not succeed',
   not_needed: 'its condition was not met',
   nothing_to_do: 'it had nothing to do',
