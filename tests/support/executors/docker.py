@@ -67,8 +67,11 @@ class Engine(Server):
         except OSError:
             return False
         if not self.call("GET", "/images/json"):
-            self.add_image("busybox")
+            self.add_first_image()
         return True
+
+    def add_first_image(self) -> None:
+        self.add_image("busybox")
 
     def add_image(self, name: str, **query: str) -> None:
         """Import the small image. `changes` is a line as in a Dockerfile."""
