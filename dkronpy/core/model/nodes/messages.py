@@ -211,7 +211,7 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """Accept an `Attach`, and list the unacknowledged executions in the node's spool. Their results precede this
     message as `ExecutionEnded`.
 
-    The unused fields keep the others at their places in the array. Release 0.5.0 has three more booleans at its end."""
+    The unused fields keep the others at their places in the array."""
 
     spool: str
     executions: tuple[ExecutionStatus, ...]
@@ -257,7 +257,7 @@ class ArchiveRequest(msgspec.Struct, frozen=True, tag="file", array_like=True):
     size: int = 0
     number: int = 0
     total: int = 0
-    """The size of the whole archive that is being stored. Release 0.5.0 doesn't send it."""
+    """The size of the whole archive that is being stored."""
 
 
 class ArchiveResponse(msgspec.Struct, frozen=True, tag="filed", array_like=True):

@@ -54,9 +54,9 @@ class FileEntry(msgspec.Struct, frozen=True, array_like=True):
     name: str
     size: Annotated[int, msgspec.Meta(ge=0)]
     sha256: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
-    """For a link, that of `link`. Release 0.5.0 therefore finds it damaged, instead of taking it for an empty file."""
+    """For a link, that of `link`."""
     modes: tuple[Annotated[int, msgspec.Meta(ge=0, le=0o777)], ...] = ()
-    """The permissions of each part of `name`. Release 0.5.0 keeps none."""
+    """The permissions of each part of `name`. Archives of 0.5.0 have none."""
     link: str = ""
     """The path within the directory to which a link leads. The directory itself is `.`."""
 
