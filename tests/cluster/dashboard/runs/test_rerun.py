@@ -24,7 +24,7 @@ def test_the_failed_node_runs_again_or_all_of_them(dashboard: Dashboard, tmp_pat
 
     dashboard.open(f"/jobs/twice?dialog=rerun&run={failed['run_id']}")  # as a message links to it
     browser.shows("was made up for")
-    assert browser.refused(409) == 1
+    assert browser.refused(409) == 2  # The dialog also asks whether the failed nodes are a choice.
     browser.click("dialog button", "Run on all its nodes")
     browser.shows("Run of twice", "Attempts and nodes of this run")
     assert len([*server.executions("job=twice")]) == 2 * len(dashboard.cluster.nodes) + 1
