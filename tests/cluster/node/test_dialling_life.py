@@ -74,9 +74,11 @@ def test_a_machine_of_a_fleet_retires_and_the_token_goes_on(server, join, tmp_pa
     assert asked.wait(60) == 0
     assert scaled.terminate() == 0
     assert [member(server, name)["statusText"] for name in "abc"] == ["left", "left", "alive"]
-    server.job("collect", "true", tags={"role": "web"})
-    assert server.ended("collect", server.run("collect"))["success"]
-    assert [one["node_name"] for one in server.executions("collect")] == ["c"]
+    server.job("collect", "true", tags={"role": "web"}, wait_for_target="5s")
+    path = f"/v1/jobs/collect/runs/{server.run('collect')}"
+    until(lambda: server.get(path)["success"], 60, "the run succeeds")
+    outcomes = {one["node_name"]: one["reason"] or one["state"] for one in server.executions("collect")}
+    assert outcomes == {"b": "node_gone", "c": "success"}
 
     asked.launch()
     wait_for_status(server, "a", "alive")
