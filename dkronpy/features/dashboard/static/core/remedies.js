@@ -13,6 +13,7 @@ const REMEDIES = [
   [/enter "dkron node undrain [^"]+"/g, 'choose “Undrain” on its page'],
   [/use "dkron job rerun ([^"]+)"/g, 'run $1 again'],
   [/end it with dkron job kill [^\s,]+(, which still runs that, or delete) with --force/g, 'choose “End” first$1 it anyway'],
+  [/use dkron job kill (\S+)/g, 'choose “End” on the run of $1'],
   [/set it with dkron settings set --env \S+/g, 'set it under Settings, Cluster'],
   [/run dkron job edit (\S+) --set shadow=false/g, 'untick “Shadow” in the form of $1'],
   [/with dkron job edit(?: \S+)?/g, 'in the job’s form'],
