@@ -290,7 +290,8 @@ def test_a_service_is_installed_repaired_and_removed(tmp_path: Path) -> None:
 
         assert "healthy server" in sh(f"{dkron} service install --http-addr 127.0.0.1:8081")
         look = "cat /etc/dkron/dkron.yml /etc/dkron/tokens /var/lib/dkron/store.db /proc/$PPID/environ; touch ~/own"
-        seen = sh(f"{dkron} job create look --command '{look}; whoami' >&2; {dkron} job run look --follow")
+        sh(f"{dkron} job create look --command '{look}; whoami' --option strict=false >&2")
+        seen = sh(f"{dkron} job run look --follow")
         assert (seen.count("Permission denied"), seen.splitlines()[-1]) == (4, "dkron-job")
         sh(f"{dkron} job create su --command whoami --option su=dkron >&2")
         assert "allow-su must name dkron" in sh(f"! {dkron} job run su --wait 2>&1")
