@@ -59,10 +59,11 @@ def _check_job(alerts: AlertState, batch: Batch, name: str, ended: set[Execution
     """Record the job's overdue runs, or that its failure no longer counts. This only changes the job's state."""
     scheduler = alerts.scheduler
     paused = scheduler.is_paused
-    before = scheduler.state(name)
-    after, _ = outages.drop_lapsed_work(alerts, outages.resolve_needless_handler(alerts, before, name), name)
-    if after is not before:
-        batch.set_state(scheduler.states, name, after)
+    if name in scheduler.jobs:
+        before = scheduler.state(name)
+        after, _ = outages.drop_lapsed_work(alerts, outages.resolve_needless_handler(alerts, before, name), name)
+        if after is not before:
+            batch.set_state(scheduler.states, name, after)
     for run in _unfinished_runs(scheduler, name):
         for execution in run.executions.values():
             if execution.state.is_final or execution.reason == Reason.ROLLOUT:  # It is not late before its turn.
