@@ -203,6 +203,23 @@ async def test_value_in_the_input_of_a_remote_shell(given, run, command):
     given.save(over_ssh(command="bash load.sh", input="{{var: KEEP}}"))
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="su would ask for a password")
+@pytest.mark.parametrize("value", ["{{var: KEEP}}", '"$KEEP"'])
+async def test_variable_behind_a_login_shell(given, run, value):
+    words = ["su", "-", "root", "-c", f"printf %s {value} {HEX}"]
+    (flag,) = advice(given, hosted("docker", image="a", command=words), r"remove the word ([-\w]+)")
+    words = [word.replace(value, '"$KEEP"') for word in words if word != flag]
+    given.save(hosted("docker", image="a", command=words))
+    assert unhex(await run({"command": words})) == VALUE  # The image of the tests has no users.
+
+
+@pytest.mark.needs("sshd")
+async def test_variable_behind_the_program_ssh(given, run):
+    fields = hosted("docker", image="a", command=["ssh", "other", "printf %s {{var: KEEP}}"])
+    (new,) = advice(given, fields, r'write ("\$\w+").*run it with the executor ssh')
+    assert unhex(await run(over_ssh(command=f"printf %s {new} {HEX}"))) == VALUE
+
+
 @pytest.mark.parametrize("instead", ["secret", "var"])
 async def test_input_as_a_host(given, run, site, instead):
     advice(given, {"url": "{{var: KEEP}}/a"}, "use a secret, or a cluster's variable that no run sets")
